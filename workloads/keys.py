@@ -19,12 +19,6 @@ With more threads, there are more conflicts, but the history of a key takes long
 RECENT = 3
 """How many of the last keys of each group are read from every node at the end of the run."""
 
-MOST_OLDER = 240
-"""The maximum number of older keys that are read again at the end of the run.
-
-They are spread evenly over the run.
-"""
-
 
 @dataclass(slots=True)
 class Key:
@@ -107,11 +101,6 @@ class Keys:
         """All keys that :meth:`recent` leaves out, group by group."""
         return tuple(name for gone in self.retired for name in gone[: -(RECENT - 1)])
 
-    def sample(self) -> tuple[str, ...]:
-        """At most :data:`MOST_OLDER` of the older keys, spread evenly over the run."""
-        older = self.older()
-        return older[:: -(-len(older) // MOST_OLDER)] if older else ()
-
 
 def is_reader(thread: int, nodes: int) -> bool:
     """Whether a thread is a reader. Half of the threads are readers, the others are writers.
@@ -169,6 +158,6 @@ class Keyed:
         """Reads each older key from one node, and each recent key from every node."""
         nodes, keys = self._nodes, self._keys
         return (
-            *((nodes[at % len(nodes)], self.read(name)) for at, name in enumerate(keys.sample())),
+            *((nodes[at % len(nodes)], self.read(name)) for at, name in enumerate(keys.older())),
             *((node, self.read(name)) for name in keys.recent() for node in nodes),
         )

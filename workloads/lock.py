@@ -63,6 +63,6 @@ class Lock(Keyed):
         The new tokens show whether a lock was lost, because they must be greater than all earlier
         ones.
         """
-        older = (key for key in self._keys.sample() if key in self._granted)
+        older = (key for key in self._keys.older() if key in self._granted)
         acquires = (Call("acquire", key, -1) for key in (*older, *self._keys.recent()))
         return [(None, call) for call in (*self._held.values(), *acquires)]

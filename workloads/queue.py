@@ -55,7 +55,7 @@ class Queue(Keyed):
 
     def _drains(self) -> Iterator[tuple[str, Call]]:
         place = 0
-        for name in (*self._keys.sample(), *self._keys.recent()):
+        for name in (*self._keys.older(), *self._keys.recent()):
             for _ in range(self._sizes[name] + 1):
                 yield self._nodes[place % len(self._nodes)], self.read(name)
                 place += 1

@@ -160,6 +160,8 @@ async def conduct(
                     plan.nodes,
                     plan.spec.operation_timeout_s,
                     exact=run.simulated and isinstance(run.workload, Scripted),
+                    everywhere=plan.spec.promise != LINEARIZABLE,
+                    reuse=not run.simulated,
                 ).run()
         finally:
             sampler.cancel()

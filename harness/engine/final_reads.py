@@ -23,7 +23,7 @@ from harness.core.operations import (
     Outcome,
     is_answer,
 )
-from harness.core.protocols import FaultContext, Target, Workload
+from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.units import SECOND
 from harness.engine.clients import perform
 from harness.engine.journal import Journal
@@ -51,6 +51,9 @@ class FinalReads:
     Attributes:
         exact: whether to make only the calls of the workload. A script of a simulated run already
             contains the calls that were made again.
+        everywhere: whether to read each key from every node. If a node may return old data, only
+            the answers of all nodes prove a loss.
+        reuse: whether one client makes all calls at a node. A real client may take long to start.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
         until_ns: when :data:`PATIENCE_NS` is over. Each answered call moves this time back by the
@@ -64,10 +67,13 @@ class FinalReads:
     nodes: Sequence[str]
     timeout_s: float
     exact: bool = False
+    everywhere: bool = False
+    reuse: bool = False
     silent: set[str] = field(default_factory=set)
     last: str | None = None
     until_ns: int = 0
     _process: int = FIRST_FINAL  # Clients of the load have lower numbers.
+    _clients: dict[str, Client] = field(default_factory=dict)
 
     async def run(self) -> None:
         """Makes all calls.
@@ -75,7 +81,13 @@ class FinalReads:
         The calls that no node answered are made again at the end, because the cluster may have
         elected a new leader in the meantime.
         """
-        steps = self._steps()
+        try:
+            await self._run(self._steps())
+        finally:
+            for client in self._clients.values():
+                await client.close()
+
+    async def _run(self, steps: Iterable[Step]) -> None:
         if self.exact:
             for call, nodes in steps:
                 for node in nodes:
@@ -96,7 +108,10 @@ class FinalReads:
         ]
         for call, group in groupby(calls, key=lambda pair: pair[1]):
             nodes = [node for node, _ in group]
-            yield from [(call, nodes)] if call.f in READS else [(call, [node]) for node in nodes]
+            if call.f in READS:
+                yield call, self.nodes if self.everywhere and not self.exact else nodes
+            else:
+                yield from ((call, [node]) for node in nodes)
 
     async def _make(self, steps: Iterable[Step]) -> list[Step]:
         """Makes calls. Returns those that no node answered."""
@@ -136,11 +151,11 @@ class FinalReads:
     async def _ask(self, node: str, call: Call) -> bool:
         """Makes a call at a node. Returns whether the node answered."""
         began_ns, process = self.journal.now(), self._next_process()
-        client = self.target.client(self.cluster, node, process)
-        try:
-            done = await perform(self.journal, client, process, node, call, self.timeout_s)
-        finally:
-            await client.close()
+        if node not in self._clients:
+            self._clients[node] = self.target.client(self.cluster, node, process)
+        done = await perform(self.journal, self._clients[node], process, node, call, self.timeout_s)
+        if done.outcome is Outcome.INFO or not self.reuse:
+            await self._clients.pop(node).close()
         self.workload.ended(call, done)
         if not is_answer(done.outcome, done.error):
             self.silent.add(node)

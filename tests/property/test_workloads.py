@@ -28,7 +28,7 @@ from harness.workloads.append import Append
 from harness.workloads.bank import Bank
 from harness.workloads.cas_register import CasRegister
 from harness.workloads.counter import Counter
-from harness.workloads.keys import GROUP, MOST_OLDER, Keys, is_reader
+from harness.workloads.keys import GROUP, Keys, is_reader
 from harness.workloads.lock import Lock
 from harness.workloads.queue import Queue
 from harness.workloads.register import Register
@@ -270,12 +270,12 @@ def test_final_reads_cover_all_keys_and_read_recent_ones_from_every_node(
     assert len(final) == len(set(final))
 
 
-def test_the_number_of_final_reads_is_limited() -> None:
+def test_every_key_of_a_long_run_is_read_at_the_end() -> None:
     workload = made(Register, 7, 10)
-    for thread in rounds(10, 100_000):
-        workload.next(thread)
+    used = {call.key for thread in rounds(10, 100_000) if (call := workload.next(thread))}
     final = workload.final()
-    assert MOST_OLDER // 2 <= len(final) <= MOST_OLDER + 6 * len(NODES)
+    assert {call.key for _, call in final} == used
+    assert len(final) <= len(used) + 6 * len(NODES)
 
 
 @given(SEEDS, THREADS, st.lists(st.integers(0, 29), min_size=50, max_size=300))

@@ -45,7 +45,9 @@ class Nodes(ScriptedTarget):
     waits: int = 0
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
-        return ScriptedClient(lambda call: self.of(node, call))
+        made = ScriptedClient(lambda call: self.of(node, call))
+        self.clients.append((node, process, made))
+        return made
 
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
         self.waits += 1
@@ -71,13 +73,13 @@ class Finals(Script):
 
 
 def asked(
-    target: Nodes, last: Sequence[tuple[str | None, Call]], *, exact: bool = False
+    target: Nodes, last: Sequence[tuple[str | None, Call]], **options: bool
 ) -> list[tuple[str, str, str]]:
     """Makes the final reads. Returns the node, the key and the outcome of each call."""
     recorder = Recorder()
     work = Finals([], last=last)
     reads = FinalReads(
-        NO_CLUSTER, as_target(target), work, journal(recorder), NODES, 1.0, exact=exact
+        NO_CLUSTER, as_target(target), work, journal(recorder), NODES, 1.0, **options
     )
     asyncio.run(reads.run())
     called = {it.index: it for it in recorder.events if isinstance(it, Invoke)}
@@ -194,3 +196,15 @@ def test_a_script_already_has_the_repeated_calls() -> None:
     first = asked(target, calls)
     script = [(node, Call("dequeue", key)) for node, key, _ in first]
     assert asked(target, script, exact=True) == first
+
+
+def test_each_key_can_be_read_from_every_node() -> None:
+    found = asked(Nodes(lambda _: OK), each(4), everywhere=True)
+    assert found == [(node, f"k{at}", "ok") for at in range(4) for node in NODES]
+
+
+def test_a_client_is_replaced_only_after_an_unknown_outcome() -> None:
+    target = Nodes(lambda _: OK, of=lambda node, call: {"n1": OK, "n2": REFUSED}.get(node, SILENT))
+    asked(target, each(4), everywhere=True, reuse=True)
+    assert Counter(node for node, *_ in target.clients) == {"n1": 1, "n2": 1, "n3": 4}
+    assert all(client.closed == 1 for *_, client in target.clients)
