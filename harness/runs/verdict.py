@@ -131,7 +131,7 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     missing = result.reason if ok else nothing_succeeded(len(history))
     legal = ok or (model_given and failed == len(history))
     if result.verdict is Verdict.UNKNOWN or not legal:
-        words = f"The history shows nothing: {missing}"
+        words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
     doubt = nothing_compared(history.operations) if ok else "all of them were refused"
     words = f"{result.reason}, but {doubt}" if doubt else result.reason

@@ -2,34 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields, replace
 
-from harness.checker.checks import banks, queues
 from harness.checker.checks.appends import AppendCheck
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.checker.checks.banks import BankCheck
-from harness.checker.checks.counters import ADDS, CounterCheck
-from harness.checker.checks.dirty_reads import DirtyReadCheck
+from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.echoes import EchoCheck
+from harness.checker.checks.final_state import with_losses
 from harness.checker.checks.linearizability import check, explaining, lost_or_wrong
 from harness.checker.checks.locks import LockCheck
-from harness.checker.checks.losses import KINDS
 from harness.checker.checks.queues import QueueCheck
 from harness.checker.checks.results import listed
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.without_quorum import QuorumCheck
-from harness.checker.checks.writes import READS, WRITES, WritesCheck
 from harness.checker.invariants.checks import INVARIANTS
-from harness.checker.models.registry import ANY, MODELS
-from harness.core import findings
 from harness.core.errors import UsageError, unknown
-from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
+from harness.core.operations import History
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.values import Value
-from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly, CheckResult, Verdict
+from harness.core.verdict import LEVELS, LINEARIZABLE, CheckResult, Verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,68 +61,10 @@ class LinearizabilityCheck:
         )
         # Without the witness, which is as long as the history and can be computed again.
         result = CheckResult(**{it.name: getattr(proven, it.name) for it in fields(CheckResult)})
-        # A loss proves a violation even if the search reached a limit.
-        wrong = result.strength is not None or result.verdict is not Verdict.VALID
-        if wrong and evidence.model in _COUNTED:
-            result = _with_losses(result, evidence, explaining(limits))
+        # Each key without a legal order may have a loss, even if its search reached a limit.
+        if len(proven.witness) != result.figures["keys"]:
+            result = with_losses(result, evidence, explaining(limits))
         return replace(result, strength=None) if lost_or_wrong(result.anomalies) else result
-
-
-def _with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> CheckResult:
-    """Adds the losses to a result, before its other anomalies.
-
-    The search for a legal order does not find losses. For each key it stops at the first operation
-    that has no legal order, and this is usually a stale read. Losses are found in the final reads
-    (:mod:`harness.checker.checks.losses`). They violate every consistency level.
-
-    At levels below linearizability, a read may return old data. So at these levels, data counts as
-    lost only if no node has it.
-    """
-    weaker = result.checker != LINEARIZABLE
-    if weaker:
-        evidence = replace(evidence, history=_read_everywhere(evidence))
-    called = evidence.history.called().keys()
-    results = (
-        check.check(evidence, limits.at_most(COUNTING_S))
-        for check, functions in _COUNTING
-        if called <= functions
-    )
-    lost: dict[str, Anomaly] = {}
-    for anomaly in (it for other in results for it in other.anomalies):
-        if anomaly.kind in KINDS and not (weaker and anomaly.kind == findings.MISSING):
-            lost.setdefault(anomaly.kind, anomaly)
-    anomalies = (*lost.values(), *result.anomalies)
-    if not anomalies:
-        return result
-    reason = anomalies[0].sentence
-    return replace(result, verdict=Verdict.INVALID, reason=reason, anomalies=anomalies, limit=None)
-
-
-def _read_everywhere(evidence: Evidence) -> History:
-    """The history, limited to the keys for which every node answered a final read.
-
-    If the history does not name its nodes, it is limited to the keys that at least two processes
-    read after all changes had ended. These reads count as the final ones.
-    """
-    operations, nodes = evidence.history.operations, {*evidence.nodes}
-    if not nodes and all(it.node is None for it in operations):
-        operations = _with_final_reads(operations)
-    asked: dict[Value, set[str | int | None]] = {}
-    for it in operations:
-        if it.final and it.outcome is Outcome.OK:
-            asked.setdefault(it.call.key, set()).add(it.node if nodes else it.process)
-    whole = {key for key, who in asked.items() if (who >= nodes if nodes else len(who) > 1)}
-    return History([it for it in operations if it.call.key in whole])
-
-
-def _with_final_reads(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """Gives each read that began after all changes the process number of a final read."""
-    changes = (it for it in operations if it.call.f not in READS)
-    last = max((it.end or it.start for it in changes), default=-1)
-    return [
-        replace(it, process=FIRST_FINAL + it.process) if it.start > last else it
-        for it in operations
-    ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,26 +85,6 @@ class FinalReadsOnly:
         shown = replace(evidence, history=History(kept, history.warnings, history.timed))
         return replace(self.of.check(shown, limits), checker=self.name)
 
-
-_COUNTED = {f"{name}{options}" for name in MODELS for options in ("", f":initial={ANY}")}
-"""The models for which losses are counted.
-
-Models with other options are left out, because an option may change what a read of nil means.
-"""
-
-COUNTING_S = 5.0
-"""The time limit for counting losses, in seconds."""
-
-_COUNTING: tuple[tuple[Checker, frozenset[str]], ...] = (
-    (WritesCheck(), WRITES | READS),
-    (DirtyReadCheck(), WRITES | READS),
-    (SetCheck(), frozenset({"add", "read"})),
-    (CounterCheck(), ADDS | {"read"}),
-    (AppendCheck(), frozenset({"append", "read"})),
-    (QueueCheck(), queues.FUNCTIONS),
-    (BankCheck(), banks.FUNCTIONS),
-)
-"""The checks that count losses, each with the functions that it supports."""
 
 _ALL: tuple[Checker, ...] = (
     *map(LinearizabilityCheck, LEVELS),

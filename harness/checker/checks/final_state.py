@@ -1,0 +1,187 @@
+"""Adds the losses that the final reads show to the result of a consistency level.
+
+The search for a legal order does not find losses. For each key it stops at the first operation that
+has no legal order, and this is usually a stale read. Levels below linearizability even allow every
+final read to return old data. But a loss (:mod:`harness.checker.checks.losses`) violates every
+level.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
+
+from harness.checker.checks import banks, queues
+from harness.checker.checks.appends import AppendCheck
+from harness.checker.checks.counters import ADDS, CounterCheck
+from harness.checker.checks.dirty_reads import DirtyReadCheck
+from harness.checker.checks.linearizability import check
+from harness.checker.checks.losses import KINDS
+from harness.checker.checks.sets import SetCheck
+from harness.checker.checks.writes import READS, WRITES, WritesCheck
+from harness.checker.models.registry import ANY, MODELS
+from harness.core import findings
+from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
+from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.values import Value
+from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict
+
+COUNTING_S = 5.0
+"""The time limit for counting losses if the verdict does not depend on them, in seconds."""
+
+READ_BACK = 3
+"""A client that reads at least this number of keys after all writes is looking for lost data."""
+
+_COUNTED = {f"{name}{options}" for name in MODELS for options in ("", f":initial={ANY}")}
+"""The models for which losses are counted.
+
+Models with other options are left out, because an option may change what a read of nil means.
+"""
+
+_COUNTING: tuple[tuple[Checker, frozenset[str]], ...] = (
+    (WritesCheck(), WRITES | READS),
+    (DirtyReadCheck(), WRITES | READS),
+    (SetCheck(), frozenset({"add", "read"})),
+    (CounterCheck(), ADDS | {"read"}),
+    (AppendCheck(), frozenset({"append", "read"})),
+    (queues.QueueCheck(), queues.FUNCTIONS),
+    (banks.BankCheck(), banks.FUNCTIONS),
+)
+"""The checks that count losses, each with the functions that it supports."""
+
+_AT_THE_END = {
+    findings.STALE_READ: findings.LOST_WRITE,
+    findings.CONTRADICTORY_READS: findings.LOST_ADDITION,
+}
+"""The finding about a read → the finding if all final reads have its answer."""
+
+
+def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> CheckResult:
+    """Adds the losses to a result, before its other anomalies.
+
+    At levels below linearizability, a node may return old data. So at these levels, data counts as
+    lost only if no node returns it. If a node that may have it was not asked, the verdict is
+    unknown.
+    """
+    if result.checker == LINEARIZABLE:
+        return _with_anomalies(result, [*_counted(evidence, limits.at_most(COUNTING_S))], KINDS)
+    operations = evidence.history.operations
+    if evidence.nodes:
+        proven = _asked_everywhere(operations, {*evidence.nodes})
+    else:
+        operations, proven = _with_final_reads(operations)
+
+    kinds = KINDS - {findings.MISSING}
+
+    def checked(keys: Set[Value]) -> list[CheckResult]:
+        some = [it for it in operations if it.call.key in keys]
+        part = replace(evidence, history=History(some, timed=evidence.history.timed))
+        counted = [*_counted(part, limits)]
+        found = any(it.kind in kinds for other in counted for it in other.anomalies)
+        return counted if found else [*counted, _by_model(part, limits)]
+
+    results = checked(proven)
+    result = _with_anomalies(result, results, kinds)
+    if result.verdict is not Verdict.VALID:
+        return result
+    for other in results + checked({it.call.key for it in operations if it.final} - proven):
+        if any(it.kind in kinds for it in other.anomalies):
+            words = (
+                "the last reads lack data that was written before. It is lost, or the node that "
+                "answered is behind. Read each key from every node at the end"
+            )
+            return replace(result, verdict=Verdict.UNKNOWN, reason=words)
+        if other.limit is not None:
+            words = f"it was not decided whether data is lost (limit: {other.limit})"
+            return replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=other.limit)
+    return result
+
+
+def _with_anomalies(
+    result: CheckResult, others: Sequence[CheckResult], kinds: Set[str]
+) -> CheckResult:
+    """Adds the first anomaly of each of the ``kinds`` in other results."""
+    lost: dict[str, Anomaly] = {}
+    for anomaly in (it for other in others for it in other.anomalies if it.kind in kinds):
+        lost.setdefault(anomaly.kind, anomaly)
+    anomalies = (*lost.values(), *result.anomalies)
+    if not anomalies:
+        return result
+    reason = anomalies[0].sentence
+    return replace(result, verdict=Verdict.INVALID, reason=reason, anomalies=anomalies, limit=None)
+
+
+def _counted(evidence: Evidence, limits: Limits) -> Iterator[CheckResult]:
+    called = evidence.history.called().keys()
+    for checker, functions in _COUNTING:
+        if called <= functions and evidence.model in _COUNTED:
+            yield checker.check(evidence, limits)
+
+
+def _by_model(evidence: Evidence, limits: Limits) -> CheckResult:
+    """Finds losses with any model: all final reads of a key agree, and their answer is too old."""
+    history = evidence.history
+    answers: dict[Value, set[Value]] = {}
+    for it in history.operations:
+        if it.final and it.call.f in READS and it.outcome is Outcome.OK:
+            answers.setdefault(it.call.key, set()).add(it.result)
+    kept = [
+        it
+        for it in history.operations
+        if len(answers.get(it.call.key, ())) == 1
+        and it.outcome is not Outcome.FAIL
+        and (it.final or it.call.f not in READS)
+    ]
+    assert evidence.model is not None
+    found = check(
+        replace(history, operations=kept), evidence.model, limits=limits, always_levels=False
+    )
+    anomalies = (replace(it, kind=_AT_THE_END.get(it.kind, it.kind)) for it in found.anomalies)
+    return replace(found, anomalies=tuple(anomalies))
+
+
+def _asked_everywhere(operations: Sequence[Operation], nodes: Set[str | None]) -> set[Value]:
+    """The keys that the final reads asked for at every node.
+
+    A node that refused all final reads does not count, because clients get no data from it.
+    """
+    final = [it for it in operations if it.final]
+    refusing = {it.node for it in final} - {it.node for it in final if it.outcome is Outcome.OK}
+    asked: dict[Value, set[str | None]] = {}
+    for it in final:
+        asked.setdefault(it.call.key, {*refusing}).add(it.node)
+    return {key for key, where in asked.items() if where >= nodes}
+
+
+def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operation], set[Value]]:
+    """Finds the final reads of a history that is not from a run. They began after all changes.
+
+    A single old read of a register is no final read, because the history may simply end with it.
+
+    Returns:
+        The operations with the process numbers of final reads, and the keys for which these reads
+        can prove a loss.
+    """
+    changes = [it for it in operations if it.call.f not in READS]
+    last = max((it.end or it.start for it in changes), default=-1)
+    readers: dict[Value, set[int]] = {}
+    for it in operations:
+        if it.start > last and it.outcome is Outcome.OK:
+            readers.setdefault(it.call.key, set()).add(it.process)
+    final = proven = {key for key, processes in readers.items() if len(processes) > 1}
+    changed = {it.call.key for it in changes if it.outcome is Outcome.OK}
+    registers = all(it.call.f in WRITES for it in changes)
+    if changed <= readers.keys() and (len(changed) >= READ_BACK or not registers):
+        final = changed | final
+        if not any(it.call.f in READS and it.start <= last for it in operations):
+            # The test reads only to find lost data, as Jepsen's test of sets does.
+            proven = final
+    operations = [
+        replace(it, process=FIRST_FINAL + it.process % FIRST_FINAL)
+        if it.start > last and it.call.key in final
+        else it
+        for it in operations
+    ]
+    if nodes := {it.node for it in operations} - {None}:
+        proven = _asked_everywhere(operations, nodes)
+    return operations, proven

@@ -1,0 +1,107 @@
+"""Tests that lost data violates the weaker levels, and that a node that is behind does not."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.checker.checks.registry import CHECKERS
+from harness.core import findings
+from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
+from harness.core.verdict import LEVELS, Verdict
+
+NODES = ("n1", "n2", "n3")
+REFUSED = object()
+
+pytestmark = pytest.mark.parametrize("level", [*LEVELS][1:])
+
+
+def change(f, value, key="x", node=None, outcome=Outcome.OK):
+    return 0, Call(f, key, value), outcome, None, node
+
+
+def read(process, value, key="x", node=None):
+    outcome, result = (Outcome.FAIL, None) if value is REFUSED else (Outcome.OK, value)
+    return process, Call("read", key), outcome, result, node
+
+
+def final(*values, key="x"):
+    """Final reads at the first nodes."""
+    return [read(FIRST_FINAL + at, value, key, NODES[at]) for at, value in enumerate(values)]
+
+
+def judged(level, steps, model="register", nodes=()):
+    """Checks operations that were made one after the other."""
+    operations = [
+        Operation(at, process, call, outcome, 10 * at, end, result, node=node)
+        for at, (process, call, outcome, result, node) in enumerate(steps)
+        for end in [None if outcome is Outcome.INFO else 10 * at + 5]
+    ]
+    return CHECKERS[level].check(Evidence(History(operations), nodes, model), Limits())
+
+
+@pytest.mark.parametrize(
+    ("reads", "verdict"),
+    [
+        (final(1, 1, 1), Verdict.INVALID),
+        (final(1, 2, 1), Verdict.VALID),
+        (final(REFUSED, 1, REFUSED), Verdict.INVALID),
+        (final(REFUSED, 2, REFUSED), Verdict.VALID),
+        (final(1) + final(None, REFUSED, REFUSED, key="y"), Verdict.INVALID),
+        (final(1) + final(None, None, REFUSED, key="y"), Verdict.UNKNOWN),
+        (final(1), Verdict.UNKNOWN),
+        (final(2), Verdict.VALID),
+    ],
+)
+def test_a_write_is_lost_if_no_node_returns_it(level, reads, verdict):
+    writes = [change("write", value, node="n1") for value in (1, 2)]
+    assert judged(level, writes + reads, nodes=NODES).verdict is verdict
+
+
+def test_a_dirty_read_is_found_although_followers_refuse(level):
+    steps = [change("write", 1, outcome=Outcome.INFO), read(1, 1, node="n2")]
+    found = judged(level, steps + final(None, REFUSED, REFUSED), nodes=NODES)
+    assert found.anomalies[0].kind == findings.DIRTY_READ
+
+
+@pytest.mark.parametrize(
+    ("model", "changes", "old", "new"),
+    [
+        ("register:initial=0", [("write", 1)], 0, 1),
+        ("cas-register:failed_cas=observed", [("write", 1), ("cas", (1, 2))], 1, 2),
+        ("kv", [("put", "a"), ("append", "b")], "a", "ab"),
+        ("kv-append", [("append", "a"), ("append", "b")], "a", "ab"),
+        ("number", [("write", 8), ("add", 1)], 8, 9),
+        ("counter:initial=5", [("add", 1), ("add", 1)], 6, 7),
+        ("counter", [("add", -1), ("add", 3)], -1, 2),
+        ("set:initial=[9]", [("add", 1)], (9,), (1, 9)),
+    ],
+)
+def test_losses_are_found_with_every_model(level, model, changes, old, new):
+    steps = [*(change(*it) for it in changes), read(1, old)]
+    found = judged(level, [*steps, read(2, old)], model)
+    assert found.anomalies[0].kind in findings.VIOLATES_EVERY_LEVEL
+    assert judged(level, [*steps, read(2, new)], model).verdict is Verdict.VALID
+
+
+WRITTEN = [change("write", 1, key) for key in "abc"]
+READ_BACK = [read(1, 1, "a"), read(1, None, "b"), read(1, 1, "c")]
+ADDED = [change("add", 1), change("add", 2)]
+AT_N1 = [change("write", value, node="n1") for value in (1, 2)]
+
+
+@pytest.mark.parametrize(
+    ("model", "steps", "verdict"),
+    [
+        ("register", [change("write", 1), read(1, None)], Verdict.VALID),
+        ("register", WRITTEN + READ_BACK, Verdict.INVALID),
+        ("register", WRITTEN + READ_BACK[1:], Verdict.VALID),
+        ("register", [read(1, None, "a"), *WRITTEN, *READ_BACK], Verdict.UNKNOWN),
+        ("set", [*ADDED, read(1, (1,))], Verdict.INVALID),
+        ("set", [read(1, ()), *ADDED, read(1, (1,))], Verdict.UNKNOWN),
+        ("register", [*AT_N1, read(1, 1, node="n1"), read(2, 1, node="n2")], Verdict.INVALID),
+        ("register", [*AT_N1, read(1, 1, node="n2"), read(2, 1, node="n2")], Verdict.UNKNOWN),
+    ],
+)
+def test_the_final_reads_of_recorded_histories(level, model, steps, verdict):
+    assert judged(level, steps, model).verdict is verdict
