@@ -38,6 +38,7 @@ PROMISES = {
     "and nothing that was not added.",
     "echo": "Every answer is equal to its request.",
     "leader-completeness": "A committed entry never changes, and every later leader has it.",
+    "lease": "Each holder of a lock gets a higher token than the last.",
     "liveness": "The cluster serves again after all faults are undone.",
     "lock": "A lock has one holder at a time, and each holder gets a higher token than the last.",
     "log-matching": "If two logs have the same entry at an index, all entries before it are equal.",

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from harness.checker.checks.duplicates import DuplicateCheck, has_repeated_elements
 from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS
-from harness.checker.checks.locks import LockCheck
+from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.registry import LinearizabilityCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
@@ -154,7 +154,7 @@ def _judge_as(
     if name == "set" and has_repeated_elements(history):
         checkers.append(DuplicateCheck())
     if promise == LINEARIZABLE:
-        checkers += _further_checks(history, semaphore=name == "semaphore")
+        checkers += _further_checks(history, name)
     elif history.versions:
         words = f"versions are judged only with --promise {LINEARIZABLE}"
         history = replace(history, warnings=(*history.warnings, words))
@@ -182,7 +182,7 @@ def _judge_as(
     return Judged(path, record, model, recorded.format, check_ms, explain_ms)
 
 
-def _further_checks(history: History, *, semaphore: bool) -> list[Checker]:
+def _further_checks(history: History, model: str | None) -> list[Checker]:
     """The checks of versions and fencing tokens, if the history has any.
 
     The violations that they find do not depend on the initial state. Several clients can hold a
@@ -194,6 +194,6 @@ def _further_checks(history: History, *, semaphore: bool) -> list[Checker]:
     acquires = [it for it in history.operations if it.call.f == "acquire"]
     tokens = [it.result for it in acquires if it.outcome is Outcome.OK]
     named = all(it.call.value is not None for it in history.operations if it.call.f == "release")
-    if not semaphore and len(tokens) > 1 and named and all(type(it) is int for it in tokens):
-        checks.append(LockCheck())
+    if model != "semaphore" and len(tokens) > 1 and named and all(type(it) is int for it in tokens):
+        checks.append(LeaseCheck() if model == "lease" else LockCheck())
     return checks

@@ -54,6 +54,13 @@ class LockCheck:
 
     name = "lock"
 
+    def wrong(self, key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
+        """The violations of one lock."""
+        budget.check()
+        yield from _two_holders(key, known)
+        yield from _tokens(key, known)
+        yield from _lost(key, known)
+
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check, in O(n log n) for n operations."""
         parts = by_key(evidence.history.operations, FUNCTIONS)
@@ -72,9 +79,20 @@ class LockCheck:
         scope = f"{counted(number, 'successful acquire')} of {counted(len(keys), 'lock')}"
         unknown = None if number > 1 else f"nothing to check: {scope}"
         budget = Budget(limits)
-        found = (item for key, known in keys for item in _wrong(key, known, budget))
+        found = (item for key, known in keys for item in self.wrong(key, known, budget))
         figures = {"holds": number, "released": released, "locks": len(keys)}
         return result_of(self.name, found, scope, unknown, figures)
+
+
+class LeaseCheck(LockCheck):
+    """Checks only the fencing tokens, because a lease may expire while a client holds it."""
+
+    name = "lease"
+
+    def wrong(self, key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
+        """The violations of one lease."""
+        budget.check()
+        return _tokens(key, known)
 
 
 def holds(operations: Sequence[Operation]) -> list[Hold] | str:
@@ -107,13 +125,6 @@ def _hold(acquire: Operation, token: int, since: int, releases: Sequence[Operati
         if it.outcome is Outcome.FAIL and it.start > since and (it.end or it.start) < last
     )
     return Hold(acquire, token, since, release, next(refused, None))
-
-
-def _wrong(key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
-    budget.check()
-    yield from _two_holders(key, known)
-    yield from _tokens(key, known)
-    yield from _lost(key, known)
 
 
 def _two_holders(key: Value, known: list[Hold]) -> Iterator[Anomaly]:

@@ -12,7 +12,7 @@ from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.echoes import EchoCheck
 from harness.checker.checks.final_state import with_losses
 from harness.checker.checks.linearizability import check, explaining, lost_or_wrong
-from harness.checker.checks.locks import LockCheck
+from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.queues import QueueCheck
 from harness.checker.checks.results import listed
 from harness.checker.checks.revisions import RevisionCheck
@@ -93,6 +93,7 @@ _ALL: tuple[Checker, ...] = (
     AppendCheck(),
     QueueCheck(),
     LockCheck(),
+    LeaseCheck(),
     BankCheck(),
     UniqueIdsCheck(),
     EchoCheck(),

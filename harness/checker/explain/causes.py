@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from math import inf
 
+from harness.checker.checks.locks import LeaseCheck
 from harness.checker.checks.results import listed
 from harness.checker.explain.causes_of_losses import (
     ACCIDENT,
@@ -27,13 +28,20 @@ from harness.checker.explain.circumstances import (
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import Value
-from harness.core.verdict import REPEATED, Anomaly
+from harness.core.verdict import REPEATED, Anomaly, Verdict
 
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
 """Findings that occur when a request takes effect twice."""
+
+EXPIRED = (
+    *(findings.TWO_HOLDERS, findings.TWO_HOLDERS_OF_ONE_LOCK),
+    *(findings.LOCK_LOST, findings.RELEASE_WITHOUT_LOCK),
+)
+"""Findings that occur when a lock expires."""
 
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a server's last log line."""
@@ -56,7 +64,7 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
             _restart_between_states,
             _acknowledged_early,
         ),
-        *(_elections_while_cut_off, _exits),
+        *(_elections_while_cut_off, _exits, _expired_lock),
     )
     found = next((words for rule in rules if (words := rule(record, anomaly))), "")
     inside = _unsaved_vote(record) or _first_in_traces(record, anomaly)
@@ -176,6 +184,19 @@ def _exits(record: RunRecord, anomaly: Anomaly) -> str:
     reason = anomaly.steps[-1]
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     return f"The server on {_node(record, anomaly)} exits on its own; {reason}"
+
+
+def _expired_lock(record: RunRecord, anomaly: Anomaly) -> str:
+    """Rule: a client lost its lock, but all fencing tokens are correct, as with leases."""
+    if anomaly.kind not in EXPIRED:
+        return ""
+    if LeaseCheck().check(Evidence(record.history), Limits()).verdict is not Verdict.VALID:
+        return ""
+    option = "--workload" if record.plan else "--model"
+    return (
+        "The lock expired or was lost. All fencing tokens grew correctly. If your locks may "
+        f"expire, pass {option} lease."
+    )
 
 
 def _refused_but_applied(record: RunRecord, anomaly: Anomaly) -> str:

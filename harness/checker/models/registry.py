@@ -18,6 +18,7 @@ from harness.checker.models.initial_states import (
     unknown_initial,
     without_appended,
 )
+from harness.checker.models.leases import lease
 from harness.checker.models.model import UNSEEN, Model, State
 from harness.checker.models.semaphores import semaphore
 from harness.core.errors import UsageError
@@ -248,6 +249,11 @@ MODELS: Mapping[str, Entry] = {
         "a lock with increasing tokens for each key: acquire, release (with the token)",
         {},
         lambda name, _: services.fenced_lock(name),
+    ),
+    "lease": Entry(
+        "a lock with increasing tokens for each key that may expire: acquire, release",
+        {},
+        lambda name, _: lease(name),
     ),
     "semaphore": Entry(
         "a lock for each key that several clients can hold at once: acquire, release",

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from harness.checker.explain.causes import causes
 from harness.core.errors import UsageError
 from harness.core.outcome import RunOutcome
 from harness.core.values import Value
@@ -222,3 +223,13 @@ def test_versions_in_records_of_operations(
     ending = judge(path, Choices()).record.ending
     assert ending.outcome is (RunOutcome.BROKEN if words else RunOutcome.PASSED), ending.sentence
     assert (words or "") in ending.sentence
+
+
+@pytest.mark.parametrize(("token", "grew"), [(34, True), (33, False), (32, False)])
+def test_a_lease_may_expire_but_its_tokens_must_grow(token, grew, tmp_path):
+    steps: list[Step] = [(0, "acquire", None, 33), (1, "acquire", None, token)]
+    outcome = checked(tmp_path, steps, "lease").record.ending.outcome
+    assert outcome is (RunOutcome.PASSED if grew else RunOutcome.BROKEN)
+    record = checked(tmp_path, steps).record
+    assert record.ending.outcome is RunOutcome.BROKEN
+    assert ("--model lease" in "".join(causes(record, record.results[0].anomalies[0]))) is grew

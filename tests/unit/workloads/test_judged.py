@@ -12,7 +12,16 @@ from typing import Any
 import pytest
 
 from harness.checker.checks.registry import CHECKERS
-from harness.core.operations import Call, Complete, Completion, Event, History, Invoke
+from harness.core.operations import (
+    MISMATCH,
+    Call,
+    Complete,
+    Completion,
+    Event,
+    History,
+    Invoke,
+    Outcome,
+)
 from harness.core.protocols import Evidence, Limits, Workload, WorkloadOptions
 from harness.core.rng import derive
 from harness.core.verdict import Verdict
@@ -21,7 +30,7 @@ from harness.workloads.append import Append
 from harness.workloads.bank import Bank
 from harness.workloads.cas_register import CasRegister
 from harness.workloads.counter import Counter
-from harness.workloads.lock import Lock
+from harness.workloads.lock import Lease, Lock
 from harness.workloads.queue import Queue
 from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
@@ -105,3 +114,43 @@ def test_each_lock_is_acquired_again_at_the_end() -> None:
     granted = {it.call.key for it in operations if it.call.f == "acquire"}
     assert len(granted) > 6
     assert {call.key for _, call in workload.final() if call.f == "acquire"} == granted
+
+
+class LockService(Store):
+    """Has one counter for the tokens of all locks. Forgets it once if it is not ``durable``.
+
+    With ``expires``, every seventh call finds its lock expired.
+    """
+
+    def __init__(self, *, durable=True, expires=False):
+        super().__init__()
+        self.durable, self.expires, self.calls, self.token = durable, expires, 0, 0
+
+    def answer(self, call):
+        self.calls += 1
+        if 300 <= self.calls < 330:  # The service is down.
+            if not self.durable:
+                self.held, self.token = {}, 0
+            return Completion(Outcome.INFO)
+        if self.expires and self.calls % 7 == 0:
+            self.held.pop(call.key, None)
+        if call.f == "acquire" and call.key not in self.held:
+            self.token += 1
+            self.held[call.key] = self.token
+            return Completion(Outcome.OK, self.token)
+        if call.f == "release" and self.held.get(call.key) == call.value:
+            del self.held[call.key]
+            return Completion(Outcome.OK)
+        return Completion(Outcome.FAIL, error=MISMATCH)
+
+
+@pytest.mark.parametrize("make", [Lock, Lease])
+def test_the_loss_of_a_counter_for_all_locks_is_found(make):
+    """At the end of the run, the counter is higher again than all tokens from before the loss."""
+    assert set(verdicts(make, LockService()).values()) == {Verdict.VALID}
+    assert set(verdicts(make, LockService(durable=False)).values()) == {Verdict.INVALID}
+
+
+def test_only_leases_may_expire():
+    assert verdicts(Lease, LockService(expires=True)) == {"lease": Verdict.VALID}
+    assert verdicts(Lock, LockService(expires=True))["lock"] is Verdict.INVALID
