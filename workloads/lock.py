@@ -93,5 +93,5 @@ class Lease(Lock):
     """Clients acquire and release locks that may expire. Only the fencing tokens are checked."""
 
     name = "lease"
-    model = None
-    checkers = ("lease", *TRACE_CHECKS)
+    model: str | None = None
+    checkers: tuple[str, ...] = ("lease", *TRACE_CHECKS)

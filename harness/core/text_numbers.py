@@ -64,9 +64,8 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
     }
     if not changed or len(changed) < least:
         return history
-    untied = history.untied and with_equal_numbers(history.untied, least)
     warnings = (*history.warnings, WARNING)
-    return replace(history, operations=operations, warnings=warnings, untied=untied)
+    return replace(history, operations=operations, warnings=warnings)
 
 
 def _argument(call: Call) -> Value:

@@ -60,6 +60,43 @@ def is_table(text: Text) -> bool:
     return _header(text, least=2) is not None
 
 
+def column_names(text: Text) -> Sequence[str]:
+    """The names of the columns. Empty if the text is no table."""
+    found = _header(text)
+    return found[2] if found else ()
+
+
+def is_joined(text: Text) -> bool:
+    """Whether a table has the names of its columns again, because several files were joined."""
+    return column_names(text) in _cells(text)
+
+
+def uncut(text: Text) -> Iterator[str]:
+    """Other contents that a table may have had if its last cell is cut off.
+
+    This is possible if the line end is missing, and the cell is the beginning of another cell with
+    the same meaning. The contents are the table with the longer cell, and without its last row.
+    """
+    rows = [] if text.content[-1] in '\n"|' else _cells(text)
+    if not rows:
+        return
+    cell, column = rows[-1][-1], len(rows[-1]) - 1
+    fields = operation_fields(column_names(text))
+    values = {fields.get(field) for field in ("value", "new", "result")}
+    related = [at for at, name in enumerate(column_names(text)) if name in values]
+    columns = related if column in related else [column]
+    others = (row[at] for row in reversed(rows) for at in columns if at < len(row))
+    if longer := next((it for it in others if it != cell and it.startswith(cell)), None):
+        yield f"{text.content}{longer.removeprefix(cell)}\n"
+        yield text.content.rpartition("\n")[0] + "\n"
+
+
+def _cells(text: Text) -> list[list[str]]:
+    """The cells of each row below the names of the columns."""
+    separator, place, _ = _header(text) or (",", 0, ())
+    return [[cell.strip() for cell in row] for _, row in _rows(text, separator)][place + 1 :]
+
+
 def _header(text: Text, least: int = 3) -> tuple[str, int, Sequence[str]] | None:
     """The separator, the position of the row with the names of the columns, and the names.
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from harness.core.errors import FormatError, UsageError
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import History
 from harness.histories.csv_history import is_table, read_csv
+from harness.histories.doubts import Doubt, doubts
 from harness.histories.edn import Text
 from harness.histories.edn_history import read_edn
 from harness.histories.encodings import as_utf8, with_composed_letters
@@ -31,11 +34,15 @@ FORMATS = ("auto", "jsonl", *_EXTERNAL, "porcupine-kv")
 
 @dataclass(frozen=True, slots=True)
 class Recorded:
-    """A history with its format. ``header`` has default values for formats without a header."""
+    """A history with its format. ``header`` has default values for formats without a header.
+
+    ``doubts`` returns the other possible readings of the file.
+    """
 
     format: str
     header: Header
     history: History
+    doubts: Callable[[], Iterable[Doubt]] = field(default=tuple, repr=False, compare=False)
 
 
 def read_history(path: Path, format: str = "auto") -> Recorded:
@@ -72,7 +79,8 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
     except FormatError as error:
         hint = f" (read as {known}; --format selects another format)" if format == "auto" else ""
         raise FormatError(f"{error}{hint}") from None
-    return _with_warning(Recorded(known, Header(), history), merged)
+    readings = partial(doubts, text, known, history, partial(_read, format=known))
+    return _with_warning(Recorded(known, Header(), history, readings), merged)
 
 
 def _with_warning(recorded: Recorded, words: str | None) -> Recorded:

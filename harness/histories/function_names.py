@@ -53,7 +53,6 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
         f"{old} counts as {new}{' of the negative number' if _subtracts(old) else ''}"
         for old, new in names.items()
     )
-    untied = history.untied and with_known_functions(history.untied, known)
     operations = [
         _renamed(item, names[item.call.f]) if item.call.f in names else item
         for item in history.operations
@@ -62,7 +61,7 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
     if "acquire" in names.values():
         operations, assumed = with_tokens(operations)
         warnings += assumed
-    return replace(history, operations=operations, warnings=tuple(warnings), untied=untied)
+    return replace(history, operations=operations, warnings=tuple(warnings))
 
 
 def _name(f: str, history: History, known: Set[str] | None) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -34,6 +35,28 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     Raises:
         UsageError: the model does not fit the history, or the verdict depends on the model.
     """
+    judged = _judge(path, recorded, choices)
+    if judged.record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    for doubt in recorded.doubts():
+        with suppress(UsageError):  # The other reading has a violation only for some models.
+            if doubt.otherwise is not None:
+                other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
+                if _is_broken(other.record.results):
+                    continue
+        results = judged.record.results
+        decisive, _ = gravest(results) or (results[0], None)
+        words = (
+            f"There is a violation only if {doubt.assumption}. {doubt.advice} "
+            f"The violation: {decisive.reason}"
+        )
+        ending = Ending.of(RunOutcome.UNDECIDED, words)
+        return replace(judged, record=replace(judged.record, ending=ending))
+    return judged
+
+
+def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks one reading of a file."""
     model = choices.model or recorded.header.model
     functions = None if model is None else parse_model(model).functions
     history = with_known_functions(recorded.history, functions)
@@ -161,14 +184,6 @@ def _judge_as(
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
     decisive, _ = gravest(results) or (results[0], None)
     how = ending_of_history(history, decisive, model_given=choices.model is not None)
-    if how.outcome is RunOutcome.BROKEN and history.untied is not None:
-        others, _, _ = run_timed(checkers, replace(evidence, history=history.untied), choices)
-        if not _is_broken(others):
-            words = (
-                "There is a violation only if events with equal times happened in the order of "
-                f"their lines. If they did, remove the times. The violation: {decisive.reason}"
-            )
-            how = Ending.of(RunOutcome.UNDECIDED, words)
     record = RunRecord(
         folder=path,
         plan=None,

@@ -73,7 +73,7 @@ class Finals(Script):
 
 
 def asked(
-    target: Nodes, last: Sequence[tuple[str | None, Call]], **options: bool
+    target: Nodes, last: Sequence[tuple[str | None, Call]], **options
 ) -> list[tuple[str, str, str]]:
     """Makes the final reads. Returns the node, the key and the outcome of each call."""
     recorder = Recorder()
