@@ -10,14 +10,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
+from itertools import pairwise
 
 from harness.checker.checks import banks, queues
 from harness.checker.checks.appends import AppendCheck
 from harness.checker.checks.counters import ADDS, CounterCheck
 from harness.checker.checks.dirty_reads import DirtyReadCheck
+from harness.checker.checks.grow_only import by_key
 from harness.checker.checks.linearizability import check
 from harness.checker.checks.losses import KINDS
 from harness.checker.checks.sets import SetCheck
+from harness.checker.checks.stale_reads import delays
 from harness.checker.checks.writes import READS, WRITES, WritesCheck
 from harness.checker.models.registry import ANY, MODELS
 from harness.core import findings
@@ -31,6 +34,9 @@ COUNTING_S = 5.0
 
 READ_BACK = 3
 """A client that reads at least this number of keys after all writes is looking for lost data."""
+
+PAUSE = 10
+"""A pause is long if it takes this many times as long as everything before it."""
 
 _COUNTED = {f"{name}{options}" for name in MODELS for options in ("", f":initial={ANY}")}
 """The models for which losses are counted.
@@ -70,11 +76,12 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         proven = _asked_everywhere(operations, {*evidence.nodes})
     else:
         operations, proven = _with_final_reads(operations)
+        proven -= _usual_delays(operations)
 
     kinds = KINDS - {findings.MISSING}
 
     def checked(keys: Set[Value]) -> list[CheckResult]:
-        some = [it for it in operations if it.call.key in keys]
+        some = [it for it in operations if it.call.key in keys or not _observes(it)]
         part = replace(evidence, history=History(some, timed=evidence.history.timed))
         counted = [*_counted(part, limits)]
         found = any(it.kind in kinds for other in counted for it in other.anomalies)
@@ -88,7 +95,7 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         if any(it.kind in kinds for it in other.anomalies):
             words = (
                 "the last reads lack data that was written before. It is lost, or the node that "
-                "answered is behind. Read each key from every node at the end"
+                "answered is behind. At the end, wait and then read each key from every node"
             )
             return replace(result, verdict=Verdict.UNKNOWN, reason=words)
         if other.limit is not None:
@@ -156,14 +163,18 @@ def _asked_everywhere(operations: Sequence[Operation], nodes: Set[str | None]) -
 def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operation], set[Value]]:
     """Finds the final reads of a history that is not from a run. They began after all changes.
 
-    A single old read of a register is no final read, because the history may simply end with it.
+    A single old read of a register is no final read, because the history may simply end with it. If
+    the test paused for long, only the reads after the pause are final.
 
     Returns:
         The operations with the process numbers of final reads, and the keys for which these reads
         can prove a loss.
     """
-    changes = [it for it in operations if it.call.f not in READS]
+    changes = [it for it in operations if not _observes(it)]
     last = max((it.end or it.start for it in changes), default=-1)
+    for one, two in pairwise(it for it in operations if it.start > last):
+        if two.start - one.start > PAUSE * (one.start - operations[0].start):
+            last = one.start
     readers: dict[Value, set[int]] = {}
     for it in operations:
         if it.start > last and it.outcome is Outcome.OK:
@@ -173,7 +184,7 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     registers = all(it.call.f in WRITES for it in changes)
     if changed <= readers.keys() and (len(changed) >= READ_BACK or not registers):
         final = changed | final
-        if not any(it.call.f in READS and it.start <= last for it in operations):
+        if not any(_observes(it) and it.start <= last for it in operations):
             # The test reads only to find lost data, as Jepsen's test of sets does.
             proven = final
     operations = [
@@ -185,3 +196,28 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     if nodes := {it.node for it in operations} - {None}:
         proven = _asked_everywhere(operations, nodes)
     return operations, proven
+
+
+def _usual_delays(operations: Sequence[Operation]) -> set[Value]:
+    """The registers whose final reads are not further behind than some earlier read was.
+
+    Such a history may have ended before the nodes had the last writes.
+    """
+    if any(it.call.f not in READS | WRITES for it in operations):
+        return set()
+    stale = [
+        (it, found[it.index])
+        for some in by_key(operations, READS | WRITES).values()
+        for found in [delays(some)]
+        for it in some
+        if it.index in found
+    ]
+    usual = max((delay for it, delay in stale if not it.final), default=-1)
+    late = {it.call.key for it, delay in stale if delay > usual}
+    return {it.call.key for it, _ in stale} - late
+
+
+def _observes(operation: Operation) -> bool:
+    """Whether an operation changes nothing: a read, or a dequeue that found nothing."""
+    empty = operation.outcome is Outcome.OK and operation.result is None
+    return operation.call.f in READS or (operation.call.f == "dequeue" and empty)

@@ -242,20 +242,21 @@ def judge_any_initial(
 
     If it is unknown, the possible initial states are tried until one allows a legal order. If none
     does, the verdict is for the state with which the search gets furthest. A state that may be the
-    work of the operations themselves is not used for this, because the explanation would be wrong.
+    work of the first operations is not used for this, because the explanation would be wrong.
     """
     best = judge(key, operations, model, budget, engine)
     culprit = best.culprit
     if culprit is None or model.initial_states is None:
         return best
     is_own = own_work(operations, model)
+    is_cause = own_work([it for it in operations if it.start <= (culprit.end or 0)], model)
     for other in model.initial_states(operations):
         doubtful = is_own(other.init)
         found = judge(key, operations, other, budget, engine)
         tried = replace(found, assumed=other, doubtful=doubtful)
         if tried.culprit is None:
             return tried
-        if not doubtful and _returned(tried.culprit) > _returned(culprit):
+        if not is_cause(other.init) and _returned(tried.culprit) > _returned(culprit):
             best, culprit = tried, tried.culprit
     return best
 

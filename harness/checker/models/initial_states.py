@@ -77,7 +77,7 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
     """Returns a function that says whether a state can be the work of these operations.
 
     This is so if an operation writes the state or adds a part of it, even if it was refused. For a
-    counter it is so if all additions together reach the state. Two kinds of operations cannot have
+    counter it is so if all changes together are as large. Two kinds of operations cannot have
     produced it, and do not count: those that were called after the state had been observed, and a
     compare-and-set whose expected value was neither there at first nor written by then.
     """
@@ -124,8 +124,8 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
             case str():
                 return any(str(it) in state for it, at in added.items() if it != "" and at <= until)
             case int() if deltas:
-                sums = [delta for at, delta in deltas if at <= until]
-                return sum(it for it in sums if it < 0) <= state <= sum(it for it in sums if it > 0)
+                moved = sum(abs(delta) for at, delta in deltas if at <= until)
+                return abs(state) <= moved
             case _:
                 return False
 

@@ -279,7 +279,7 @@ def number(name: str, initial: State = 0) -> Model:
         action = action_of(operation)
         match action:
             case Action(f="add" | "increment" | "inc"):
-                return action._replace(f="add")
+                return action._replace(f="add", value=_delta(action))
             case Action(f="read" | "get"):
                 return action._replace(f="read", result=action.result or 0)
             case Action(f="write" | "put" | "delete"):

@@ -31,10 +31,11 @@ def final(*values, key="x"):
 
 
 def judged(level, steps, model="register", nodes=()):
-    """Checks operations that were made one after the other."""
+    """Checks operations that were made one after the other. None is a pause."""
     operations = [
         Operation(at, process, call, outcome, 10 * at, end, result, node=node)
-        for at, (process, call, outcome, result, node) in enumerate(steps)
+        for at, step in enumerate(steps)
+        for process, call, outcome, result, node in ([step] if step else [])
         for end in [None if outcome is Outcome.INFO else 10 * at + 5]
     ]
     return CHECKERS[level].check(Evidence(History(operations), nodes, model), Limits())
@@ -105,3 +106,15 @@ AT_N1 = [change("write", value, node="n1") for value in (1, 2)]
 )
 def test_the_final_reads_of_recorded_histories(level, model, steps, verdict):
     assert judged(level, steps, model).verdict is verdict
+
+
+def test_a_history_may_end_while_nodes_are_as_far_behind_as_before(level):
+    before = [change("write", 1), *[read(1, None)] * 3, read(1, 1), change("write", 2)]
+    assert judged(level, [*before, read(1, 1), read(2, 1)]).verdict is Verdict.UNKNOWN
+    assert judged(level, [*before, *[read(1, 1), read(2, 1)] * 2]).verdict is Verdict.INVALID
+
+
+def test_only_the_reads_after_a_long_pause_are_final(level):
+    before, after = [change("write", 1), read(0, 1)], [read(1, None), read(2, None)]
+    assert judged(level, before + after).verdict is Verdict.VALID
+    assert judged(level, [*before, *[None] * 100, *after]).verdict is Verdict.INVALID
