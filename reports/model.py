@@ -52,6 +52,7 @@ PROMISES = {
     "set-in-the-end": "The final reads return all acknowledged elements, "
     "and nothing that was not added.",
     "state-machine-safety": "Nodes that applied the same log entries have the same state.",
+    "sums": "Each increment of a counter returns a higher number than the ones before it.",
     "unique-ids": "No id is given out twice.",
     "versions": "The version of an object changes with each new value, and never goes back.",
 }

@@ -164,6 +164,16 @@ TWO_HOLDERS, TWO_HOLDERS_OF_ONE_LOCK = _group(
     "gave out one lock token twice",
     ("token given twice", "Two clients received the same fencing token."),
 )
+(SUM_RETURNED_TWICE,) = _group(
+    Severity.WRONG,
+    "counted two increments as one",
+    ("sum returned twice", "Two increments of a counter returned the same number."),
+)
+(OUTDATED_VERSION_ACCEPTED,) = _group(
+    Severity.WRONG,
+    "ignored the condition of a write",
+    ("outdated version accepted", "A write succeeded that required a version which was replaced."),
+)
 (ONE_VERSION_REPLACED_TWICE,) = _group(
     Severity.WRONG,
     "accepted two writes on one version",

@@ -242,6 +242,9 @@ class History:
         versions: the versions in the file, by the ``index`` of the operation. Empty if there are
             none, or if their meaning is unclear. The harness records
             :attr:`Operation.position` instead.
+        sums: the numbers that additions returned, by the ``index`` of the operation.
+        unread: the fields of the file whose meaning is unknown, each with its values by the
+            ``index`` of the operation.
     """
 
     operations: Sequence[Operation]
@@ -249,6 +252,8 @@ class History:
     timed: bool = True
     untied: History | None = None
     versions: Mapping[int, Versions] = field(default_factory=dict)
+    sums: Mapping[int, int] = field(default_factory=dict)
+    unread: Mapping[str, Mapping[int, Value]] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(self.operations)

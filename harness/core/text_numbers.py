@@ -20,6 +20,7 @@ Notation: TypeAlias = Literal["number", "text"]
 """How the numbers in a value are written."""
 
 WARNING = 'numbers were written and read in different types (5 and "5"): they count as equal'
+_NEED_NUMBERS = frozenset({"increment", "inc", "acquire"})
 _NUMBER = re.compile(r"-?(?:0|[1-9]\d{0,17})(?:\.\d{1,15})?")
 
 
@@ -43,8 +44,10 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
 
     The history stays as it is if only some results differ, or if fewer than ``least`` different
     results do. It also stays if values are appended to a text, because the text ``"12"`` can be two
-    elements.
+    elements. Counters and fencing tokens are always numbers.
     """
+    if not _NEED_NUMBERS.isdisjoint(history.called()):
+        return with_numbers(history)
     arguments = _notations(_argument(item.call) for item in history.operations)
     results = _notations(item.result for item in history.operations if item.call.f in ANSWERED)
     wanted, found = next(arguments, None), next(results, None)
@@ -60,7 +63,7 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
     changed = {
         old.result
         for old, new in zip(history.operations, operations, strict=True)
-        if old is not new
+        if old.result != new.result
     }
     if not changed or len(changed) < least:
         return history
@@ -68,9 +71,25 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
     return replace(history, operations=operations, warnings=warnings)
 
 
+def with_numbers(history: History) -> History:
+    """Replaces all texts of numbers by the numbers."""
+    values = (value for it in history.operations for value in (it.call.value, it.result))
+    if "text" not in _notations(values):
+        return history
+    operations = [
+        replace(
+            it,
+            call=replace(it.call, value=_converted(it.call.value, "number")),
+            result=_converted(it.result, "number"),
+        )
+        for it in history.operations
+    ]
+    return replace(history, operations=operations, warnings=(*history.warnings, WARNING))
+
+
 def _argument(call: Call) -> Value:
-    """The argument of a call. An increment without an argument adds 1."""
-    return 1 if call.value is None and call.f in ("increment", "inc") else call.value
+    """The value that a call writes. A compare-and-set may expect a value as it was read."""
+    return call.value[1:] if call.f == "cas" and isinstance(call.value, tuple) else call.value
 
 
 def _notations(values: Iterable[Value]) -> Iterator[Notation]:
@@ -83,7 +102,10 @@ def _notations(values: Iterable[Value]) -> Iterator[Notation]:
 
 
 def _with_notation(operation: Operation, wanted: Notation) -> Operation:
-    """The operation with all numbers in its result in the wanted notation."""
+    """The operation with all numbers that were read in the wanted notation."""
+    call = operation.call
+    if call.f == "cas":
+        return replace(operation, call=replace(call, value=_converted(call.value, wanted)))
     if operation.call.f not in ANSWERED or notation(operation.result) in (None, wanted):
         return operation
     return replace(operation, result=_converted(operation.result, wanted))

@@ -31,6 +31,8 @@ _RULE = "-+:= "
 """The characters of the lines that separate the rows in tables of Markdown and SQL."""
 _ROUNDED = re.compile(r"-?\d(?:[.,]\d{1,5})?E\+\d\d")
 """How spreadsheets show numbers with 12 or more digits. They save what they show."""
+_HEX = re.compile(r"\d+e\d{3,}")
+"""Matches hexadecimal ids that look like huge numbers."""
 _NOTHING = frozenset({"", "nil", "null", "None", "NULL", "NaN", "nan"})
 
 
@@ -180,12 +182,14 @@ def _value(cell: str) -> Any:
         return None
     if _ROUNDED.fullmatch(cell):
         raise _RoundedError(cell)
+    if _HEX.fullmatch(cell):
+        return cell
     try:
         return json.loads(cell, parse_constant=str)
     except (ValueError, RecursionError):
         pass
-    if cell in ("True", "False"):
-        return cell == "True"
+    if cell in ("True", "False", "TRUE", "FALSE"):
+        return cell[0] == "T"
     if cell[0] in "[(":
         try:
             return ast.literal_eval(cell)

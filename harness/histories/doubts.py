@@ -6,15 +6,18 @@ The readings are made only if there is a violation, because some of them read th
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
 from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
+from harness.core.values import Value
 from harness.histories.csv_history import column_names, is_joined, uncut
 from harness.histories.edn import Text
+from harness.histories.function_names import usual_name
+from harness.histories.other_fields import own_reads, with_key
 
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
 """Matches the name of a field that says when a value expires."""
@@ -29,11 +32,13 @@ class Doubt(NamedTuple):
         assumption: the end of the sentence "There is a violation only if".
         advice: what the user can do, as a sentence.
         otherwise: the history if the assumption is wrong. None if it is unknown.
+        unlikely: whether the other reading counts only if it passes.
     """
 
     assumption: str
     advice: str
     otherwise: History | None
+    unlikely: bool = False
 
 
 def doubts(
@@ -67,6 +72,56 @@ def doubts(
         yield Doubt(joined, "If they do, remove the repeated names of the columns.", None)
     for content in uncut(text) if table else ():
         yield from read_again("the last row is complete", "If it is, add a line end.", content)
+    for name, values in history.unread.items():
+        for meaning, operations in _meanings(history.operations, values):
+            advice = f"If it is, name it `{meaning}`. Otherwise, remove it."
+            other = replace(history, operations=operations)
+            yield Doubt(f"the field {name} is not the {meaning}", advice, other, unlikely=True)
+    if format.startswith(("json", "csv")) and (ones := _with_amounts_of_one(history.operations)):
+        advice = "If it is, name the function `add`. Otherwise, name the field `result`."
+        other = replace(history, operations=ones)
+        yield Doubt("the value of an increment is its amount", advice, other, unlikely=True)
+
+
+def _meanings(
+    operations: Sequence[Operation], values: Mapping[int, Value]
+) -> Iterator[tuple[str, list[Operation]]]:
+    """What an unknown field with these values may be, each with the resulting operations."""
+    if len(values) == len(operations) and all(it.call.key is None for it in operations):
+        keyed = with_key(operations, values)
+        if len({*values.values()}) > 1 and own_reads(keyed) == 1:
+            yield "key", keyed
+    reads = {it.index for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
+    if reads & values.keys() and all(it.result is None for it in operations if it.index in reads):
+        yield (
+            "result",
+            [
+                replace(it, result=values.get(it.index)) if it.index in reads else it
+                for it in operations
+            ],
+        )
+    if values.keys().isdisjoint(reads) and all(it.call.value is None for it in operations):
+        yield (
+            "value",
+            [replace(it, call=replace(it.call, value=values.get(it.index))) for it in operations],
+        )
+
+
+def _with_amounts_of_one(operations: Sequence[Operation]) -> list[Operation]:
+    """The operations if the values of increments are their results. Empty if they cannot be.
+
+    Results of one counter are different, and most of them follow another one.
+    """
+    calls = [it.call for it in operations if usual_name(it.call.f) == "increment"]
+    numbers = [(it.key, it.value) for it in calls if isinstance(it.value, int)]
+    known = {*numbers}
+    following = sum((key, number - 1) in known for key, number in numbers)
+    if len(known) < len(numbers) or 2 * following <= len(numbers):
+        return []
+    return [
+        replace(it, call=replace(it.call, value=1)) if usual_name(it.call.f) == "increment" else it
+        for it in operations
+    ]
 
 
 def _with_expiry(history: History) -> History:
@@ -84,4 +139,4 @@ def _with_expiry(history: History) -> History:
         return it
 
     kept = [weakened(it) for it in history.operations if not found_nothing(it)]
-    return replace(history, operations=kept, versions={})
+    return replace(history, operations=kept, versions={}, sums={})

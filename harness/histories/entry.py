@@ -30,6 +30,7 @@ class Entry:
             it.
         condition: the version that a call requires, if the name of its field says so, as in
             ``if_match``.
+        others: the names and values of the fields whose meaning is unknown.
     """
 
     at: int
@@ -44,6 +45,7 @@ class Entry:
     node: str | None = None
     version: Value = None
     condition: Value = None
+    others: tuple[tuple[str, Value], ...] = ()
 
     def numbered(self, index: int | None, time: int | None) -> Entry:
         """A copy of the event with another index and time.
@@ -51,9 +53,8 @@ class Entry:
         This is faster than ``dataclasses.replace``.
         """
         at, process, type, f, value = self.at, self.process, self.type, self.f, self.value
-        key, error, node = self.key, self.error, self.node
-        version, condition = self.version, self.condition
-        return Entry(at, process, type, f, value, key, time, index, error, node, version, condition)
+        rest = self.error, self.node, self.version, self.condition, self.others
+        return Entry(at, process, type, f, value, self.key, time, index, *rest)
 
 
 @lru_cache(maxsize=10_000)

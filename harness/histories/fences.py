@@ -42,7 +42,9 @@ def with_tokens(operations: Sequence[Operation]) -> tuple[list[Operation], list[
     acquires = [it for it in plain if it.call.f == "acquire" and it.outcome is Outcome.OK]
     tokens = {it.result for it in acquires} - {None}
     if not tokens:
-        return plain, []
+        numbers = all(type(it.call.value) is int for it in acquires)
+        words = "the arguments of acquires are not judged. Record a fencing token as the result"
+        return plain, [words] if acquires and numbers else []
     if all(it.result == it.call.value for it in acquires):
         words = "acquires return their arguments, which are not taken as fencing tokens"
         return [replace(it, result=None) for it in plain], [words]

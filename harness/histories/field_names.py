@@ -9,6 +9,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
+from typing import Any
+
+from harness.core.values import Value, freeze
+from harness.histories.versions import version_fields, version_names
 
 _UNITS = frozenset(
     [
@@ -30,13 +34,16 @@ _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 
 _PROCESS = "process client worker thread session connection conn goroutine caller proc pid tid user"
 _FUNCTION = "f op operation func function fn method command cmd action"
-_VALUE = "value val v argument arg args input request params arg1"
-_RESULT = "result output response returned return returnvalue ret reply answer out readvalue"
+_VALUE = "value val v argument arg args input request params arg1 delta amount by data body payload"
+_RESULT = (
+    "result output response returned return returnvalue ret reply answer out readvalue got "
+    "observed actual"
+)
 _COMMON = {
     "key": "key k",
     "index": "index",
-    "error": "error err exception reason",
-    "node": "node server host",
+    "error": "error err exception reason errormessage errormsg errmsg errortype errorcode",
+    "node": "node server host replica endpoint",
 }
 _EVENT = _COMMON | {
     "process": _PROCESS,
@@ -53,11 +60,16 @@ _OPERATION = {
     "end": "end end@ ended ended@ finish finish@ finished finished@ complete complete@ completed "
     "completed@ returned@ return@ response@ received@ stop stop@ done@ return",
     "f": f"{_FUNCTION} call optype opname kind type",
-    "expected": "old oldvalue expected expectedvalue from",
+    "expected": "old oldvalue expected expectedvalue prevvalue from",
     "new": "new newvalue desired to arg2",
     "value": _VALUE,
     "result": _RESULT,
-    "status": "status outcome ok success succeeded type",
+    "status": "status outcome type",
+    "code": "statuscode httpstatus httpcode code",
+    "exit": "exitcode exitstatus returncode rc errno",
+    "ok": "ok success succeeded acked ack acknowledged committed acquired granted",
+    "changed": "applied swapped rowsaffected affectedrows rowcount matchedcount modifiedcount",
+    "timedout": "timedout timeout failed",
     "unknown": "unknown",
     "exists": "exists found",
 } | _COMMON
@@ -66,6 +78,54 @@ _OPERATION = {
 A name is in lower case and without blanks. An ``@`` at the end stands for a word that means a time,
 as in ``start_time`` and ``startedAt``. If several fields have a name, the first one gets it.
 """
+
+_UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of)@?")
+"""Matches the names of fields that say nothing about the data."""
+
+
+class Fields:
+    """The fields of an object by their usual names."""
+
+    def __init__(self, data: Mapping[str, Any]) -> None:
+        self._data, self._names = data, operation_fields([*data])
+
+    def __contains__(self, field: str) -> bool:
+        return field in self._names
+
+    def get(self, field: str, default: Any = None) -> Any:
+        """The value of a field, or the default if there is no such field."""
+        return self._data[self._names[field]] if field in self._names else default
+
+    def within(self, field: str) -> Fields:
+        """The fields of the object in a field. They are empty if there is no such object."""
+        inner = self.get(field)
+        return Fields(inner if isinstance(inner, dict) else {})
+
+    def versions(self) -> tuple[Any, Any]:
+        """The version in these fields, and the version that the operation requires."""
+        return version_fields(self._data)
+
+    def request(self) -> Fields:
+        """The fields that describe the call. They may be in an object of their own."""
+        return next((it for it in map(self.within, ("value", "f")) if "f" in it), self)
+
+    def others(self) -> tuple[tuple[str, Value], ...]:
+        """The fields without a usual name, with their values."""
+        return other_fields(self._data, event=False)
+
+
+def other_fields(data: Mapping[str, Any], *, event: bool) -> tuple[tuple[str, Value], ...]:
+    """The fields of an event or an operation that have no usual name, with their values."""
+    names = _other_names(tuple(data), event)
+    return names and tuple((it, freeze(data[it])) for it in names if data[it] is not None)
+
+
+@lru_cache(maxsize=1000)
+def _other_names(names: tuple[str, ...], event: bool) -> tuple[Any, ...]:
+    known = {*_fields(names, event=event).values(), *version_names(names)}
+    return tuple(
+        it for it in names if it not in known and not _UNIMPORTANT.fullmatch(plain_name(it))
+    )
 
 
 def event_fields(names: Sequence[str]) -> Mapping[str, str]:
@@ -88,7 +148,7 @@ def operation_fields(names: Sequence[str]) -> Mapping[str, str]:
 def _fields(names: tuple[str, ...], *, event: bool) -> Mapping[str, str]:
     left: dict[str, str] = {}
     for name in names:
-        left.setdefault(_plain(name), name)
+        left.setdefault(plain_name(name), name)
     found: dict[str, str] = {}
     for field, aliases in (_EVENT if event else _OPERATION).items():
         alias = next((alias for alias in aliases.split() if alias in left), None)
@@ -97,7 +157,7 @@ def _fields(names: tuple[str, ...], *, event: bool) -> Mapping[str, str]:
     return found
 
 
-def _plain(name: str) -> str:
+def plain_name(name: str) -> str:
     """The form of a name in :data:`_OPERATION`: ``client`` for ``Client ID`` and ``clientId``."""
     words = [word.lower() for word in _WORD.findall(name)]
     words = [word for word in words if word not in _UNITS] or words

@@ -120,6 +120,7 @@ _SURROUNDED = re.compile(r'^[^{\n]*+\{\s*["#]?:?\w[^\n]*\}[ \t\r]*$', re.MULTILI
 _ROW = re.compile(r"[^,;\t|\n]*([,;\t|])[^,;\t|\n]*\1")
 """Matches a row with at least three cells."""
 _PORCUPINE = re.compile(r"\{[^{}]*:f\s+:(?:get|put|append)\b[^{}]*:key\b")
+_OTHER_FUNCTION = re.compile(r":f\s+:(?!get|put|append)")
 
 
 def recognise(text: Text) -> str:
@@ -142,7 +143,8 @@ def recognise(text: Text) -> str:
     if other := describe_text(content):
         raise text.error(start, f"expected a history, but {other}")
     if first[0] in "{[(#" and not _NO_EDN.match(first):
-        return "porcupine-kv" if _PORCUPINE.match(first) else "edn"
+        porcupine = _PORCUPINE.match(first) and not _OTHER_FUNCTION.search(content)
+        return "porcupine-kv" if porcupine else "edn"
     if is_table(text):
         return "csv"
     if OPERATION.search(content):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Set
 from dataclasses import replace
+from functools import lru_cache
 
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value
@@ -17,10 +18,10 @@ from harness.histories.interpret import WITHOUT_RESULT, says_mismatch, was_refus
 
 _SYNONYMS = (
     ("write", "put", "set"),
-    ("read", "get"),
+    ("read", "get", "smembers"),
     ("cas", "compareandset", "compareandswap", "update"),
     ("increment", "inc", "incr", "incrby"),
-    ("add", "broadcast"),
+    ("add", "broadcast", "sadd"),
     ("delete", "del"),
     ("acquire", "lock"),
     ("release", "unlock"),
@@ -38,6 +39,14 @@ _REPLACE = frozenset({"update", "upsert", "create"})
 """Names of functions that can mean a write."""
 _OF_SETS = frozenset({"add", "read"})
 """The functions of the model of a set. Some clients add an element with ``write``."""
+_OF_QUEUES = frozenset({"enqueue", "dequeue"})
+"""The functions of the models of queues. Python's queues call them ``put`` and ``get``."""
+
+
+@lru_cache(maxsize=1000)
+def usual_name(f: str) -> str:
+    """The most usual name of a function, such as ``write`` for ``put``."""
+    return _USUAL.get(_plain(f), f)
 
 
 def with_known_functions(history: History, known: Set[str] | None = None) -> History:
@@ -53,8 +62,11 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
         f"{old} counts as {new}{' of the negative number' if _subtracts(old) else ''}"
         for old, new in names.items()
     )
+    subtracting = {*filter(_subtracts, names)}
+    amounts = (it.call.value for it in history.operations if it.call.f in subtracting)
+    signed = all(isinstance(it, int) and it < 0 for it in amounts)
     operations = [
-        _renamed(item, names[item.call.f]) if item.call.f in names else item
+        _renamed(item, names[item.call.f], signed=signed) if item.call.f in names else item
         for item in history.operations
     ]
     warnings = [*history.warnings, words]
@@ -70,6 +82,10 @@ def _name(f: str, history: History, known: Set[str] | None) -> str:
     usual = "write" if _replaces(f, history) else _USUAL.get(plain)
     if _subtracts(f) and (known is None or ("add" in known and f not in known)):
         return "add" if _takes_numbers(f, history) else f
+    if plain == "setnx" and (known is None or "cas" in known):
+        return "cas"
+    if known == _OF_QUEUES and usual in ("write", "read"):
+        return "enqueue" if usual == "write" else "dequeue"
     if usual is None or f in (_KNOWN if known is None else known):
         return f
     if usual == "cas" and not _takes_pairs(f, history):
@@ -125,19 +141,23 @@ def _sets_what_reads_return(history: History) -> bool:
     """
     reads = [item.result for item in history.operations if item.call.f in ("read", "get")]
     values = (item.call.value for item in history.operations if item.call.f == "set")
-    return bool(reads) and (any(map(_is_list, values)) or not any(map(_is_list, reads)))
+    counts = any(usual_name(f) == "increment" or _subtracts(f) for f in history.called())
+    return (counts or bool(reads)) and (any(map(_is_list, values)) or not any(map(_is_list, reads)))
 
 
 def _is_list(value: Value) -> bool:
     return isinstance(value, tuple)
 
 
-def _renamed(operation: Operation, f: str) -> Operation:
+def _renamed(operation: Operation, f: str, *, signed: bool) -> Operation:
+    """``signed`` means that the arguments of subtractions are negative already."""
     call, outcome = replace(operation.call, f=f), operation.outcome
     if _subtracts(operation.call.f):
         number = 1 if call.value is None else call.value
         assert isinstance(number, int)
-        call = replace(call, value=-number)
+        call = replace(call, value=number if signed else -number)
+    elif _plain(operation.call.f) == "setnx":
+        call = replace(call, value=(None, call.value))
     result, error = operation.result, operation.error
     if outcome is Outcome.OK and was_refused(f, result):
         outcome, error = Outcome.FAIL, MISMATCH

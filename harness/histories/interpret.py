@@ -16,7 +16,7 @@ Every assumption that may be wrong is added to the history's warnings.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, repeat
 from operator import eq, ge, le
@@ -29,6 +29,7 @@ from harness.histories.entry import Entry
 from harness.histories.fences import with_tokens
 from harness.histories.nested_values import Nesting, find_nesting, first_unsupported
 from harness.histories.pairing import pair
+from harness.histories.statuses import Status, status_of
 from harness.histories.times import EventError, checked_instants, ordered
 from harness.histories.versions import (
     Noted,
@@ -49,10 +50,11 @@ recorded call when they know it.
 _CONDITIONAL = frozenset({"cas", "acquire", "release"})
 """Functions that may answer with true or false: whether they changed anything."""
 _MISMATCHES = frozenset({MISMATCH, "value-mismatch", "did-not-match", "precondition-failed"})
-MISSING = frozenset(
-    ("not-found", "key-not-found", "no-such-key", "nosuchkey", "key-does-not-exist", "errnokey")
-)
-"""The errors of a read that found no such key."""
+_ADDS = frozenset({"add", "increment", "inc", "incr", "incrby", "decrement", "decr", "decrby"})
+_FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
+"""Functions that may fail because they find nothing."""
+_TOKEN = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
+"""Matches the name of a field with a fencing token."""
 OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 TIED = "events with equal times are taken in the order of their lines"
 TYPES = ("invoke", *OUTCOMES)
@@ -112,10 +114,22 @@ def assemble(
     numbers = process_numbers((call.process for call in calls), warned)
     operations = []
     noted: dict[int, Noted] = {}
+    sums: dict[int, int] = {}
+    unread: dict[str, dict[int, Value]] = {}
     for call, start, end in zip(calls, called, ended, strict=True):
         last = call if end is None else events[end]
         key, argument = values.argument(call.f, call.value, last.value)
-        outcome, result, error = _completed(last, argument, values.result(key, last.value))
+        answer = values.result(key, last.value)
+        outcome, result, error = _completed(last, argument, answer)
+        if call.f in _ADDS and outcome is Outcome.OK and type(answer) is int:
+            sums[call.index or 0] = answer
+        for name, value in call.others + last.others:
+            if call.f in ("acquire", "lock") and _TOKEN.fullmatch(name):
+                result = value if outcome is Outcome.OK else None
+            elif call.f in ("release", "unlock") and _TOKEN.fullmatch(name):
+                argument = value
+            else:
+                unread.setdefault(name, {})[call.index or 0] = value
         f = "txn" if values.transactions else call.f
         note = _noted(call, last, key, values)
         if note is not None:
@@ -140,7 +154,10 @@ def assemble(
         operations, assumed = with_tokens(operations)
         warned += assumed
     versions, unclear = interpret_versions(operations, noted)
-    return History(tuple(operations), (*warned, *unclear), timed, versions=versions)
+    if sums and all(sums[it.index] == it.call.value for it in operations if it.index in sums):
+        sums = {}  # The answers repeat the arguments.
+    warned += unclear
+    return History(tuple(operations), tuple(warned), timed, None, versions, sums, unread)
 
 
 def _noted(call: Entry, last: Entry, key: Value, values: Nesting) -> Noted | None:
@@ -148,6 +165,7 @@ def _noted(call: Entry, last: Entry, key: Value, values: Nesting) -> Noted | Non
     called, condition = values.versions(key, call.value, called=True)
     answer, _ = values.versions(key, last.value)
     called = called if call.version is None else call.version
+    condition = condition if last.condition is None else last.condition
     condition = condition if call.condition is None else call.condition
     answer = answer if last.version is None else last.version
     if called is None and answer is None and condition is None:
@@ -282,20 +300,23 @@ def was_refused(f: str, answer: Value) -> bool:
 
 def says_mismatch(error: Value) -> bool:
     """Whether an error, or a word in it, says that the value did not match."""
-    return _says(error, _MISMATCHES)
+    words = (it.removeprefix(":").lower() for it in _parts(error) if isinstance(it, str))
+    return any(re.sub("[ _]", "-", it) in _MISMATCHES for it in words)
 
 
-def _says(error: Value, words: Set[str]) -> bool:
-    """Whether an error, or a part of it, is one of the given words."""
-    match error:
-        case str():
-            return re.sub("[ _]", "-", error.removeprefix(":").lower()) in words
-        case tuple():
-            return any(_says(item, words) for item in error)
-        case Record(items):
-            return any(_says(item, words) for _, item in items)
-        case _:
-            return False
+def _says_missing(error: Value) -> bool:
+    """Whether an error says that there was no such key. A number within it may be anything."""
+    words = (it for it in _parts(error) if isinstance(it, str) or it is error)
+    return Status.MISSING in map(status_of, words)
+
+
+def _parts(error: Value) -> Iterator[Value]:
+    """The words and numbers in an error."""
+    if isinstance(error, tuple | Record):
+        for item in error if isinstance(error, tuple) else dict(error.items).values():
+            yield from _parts(item)
+    else:
+        yield error
 
 
 def _with_reads_of_nothing(events: list[Entry], warnings: list[str]) -> list[Entry]:
@@ -303,7 +324,7 @@ def _with_reads_of_nothing(events: list[Entry], warnings: list[str]) -> list[Ent
     places = {
         place
         for place, event in enumerate(events)
-        if event.type == "fail" and event.f in ("read", "get") and _says(event.error, MISSING)
+        if event.type == "fail" and event.f in _FINDS and _says_missing(event.error)
     }
     if not places:
         return events

@@ -15,13 +15,15 @@ from typing import Any, TypeAlias
 
 from harness.core.operations import History
 from harness.core.values import freeze
+from harness.histories.answers import completions
 from harness.histories.edn import Text
 from harness.histories.entry import Entry, process_of
-from harness.histories.field_names import unusual_fields
+from harness.histories.field_names import Fields, other_fields, unusual_fields
 from harness.histories.interpret import TIED, TYPES, assemble
 from harness.histories.jepsen_log import read_jepsen_log
 from harness.histories.jsonl import SCALARS
 from harness.histories.operation_records import is_operation, read_operations
+from harness.histories.other_fields import with_other_fields
 from harness.histories.porcupine_events import is_porcupine_event, joined
 from harness.histories.times import with_nanoseconds
 from harness.histories.versions import version_fields
@@ -32,9 +34,11 @@ _BLANK = re.compile(r"[\s,:]*")
 _HALF_WORD = re.compile(r"\s*(?:-|\.|[eE][+-]?|t|tr|tru|f|fa|fal|fals|n|nu|nul)?\Z")
 _DECODE = JSONDecoder(parse_constant=str).raw_decode
 _NAMES = ("process", "type", "f")
+_RETURNS = frozenset({"return", "end", "response", "complete", "completion"})
+"""Types of completions that do not say the outcome."""
 _TYPES = (
     dict.fromkeys(("call", "start", "begin", "request", "invocation"), "invoke")
-    | dict.fromkeys(("return", "end", "response", "complete", "completion", "success"), "ok")
+    | dict.fromkeys((*_RETURNS, "success"), "ok")
     | dict.fromkeys(("error", "timeout", "unknown"), "info")
 )
 """Other names for the types of events."""
@@ -79,16 +83,26 @@ def read_objects(
     if first is not None and is_porcupine_event(first[1]):
         history = read_operations(text, joined(text, chain([first], objects)), warnings, keyed)
         kept = tuple(it for it in history.warnings if not it.startswith("times "))
-        return replace(history, timed=False, warnings=kept)
-    if first is not None and is_operation(first[1]) and not _is_call(first[1]):
-        return read_operations(text, chain([first], objects), warnings, keyed)
+        history = replace(history, timed=False, warnings=kept)
+    elif first is not None and is_operation(first[1]) and not _is_call(first[1]):
+        history = read_operations(text, chain([first], objects), warnings, keyed)
+    else:
+        history = _read_events(text, chain([first] if first else [], objects), warnings, keyed)
+    untied = history.untied and with_other_fields(text, history.untied)
+    return replace(with_other_fields(text, history), untied=untied)
+
+
+def _read_events(
+    text: Text, objects: Iterable[tuple[int, Object]], warnings: list[str], keyed: bool | None
+) -> History:
+    calls: dict[int | str, Entry] = {}
+    returns: list[tuple[int, Entry, Fields]] = []
+    """The place, the call and the fields of each completion that does not say its outcome."""
     called: dict[int | str, str] = {"nemesis": ""}
     times: list[object] = []
     entries: list[Entry] = []
-    for at, data in chain([first] if first else [], objects):
-        # This condition only saves time.
-        usual = "process" in data and "f" in data and "value" in data
-        event = data if usual else _plain(data)
+    for at, data in objects:
+        event = _plain(data)
         get = event.get
         try:
             process, kind, f = process_of(get("process")), _type(get("type")), _name(get("f"))
@@ -104,8 +118,15 @@ def read_objects(
         times.append(get("time"))
         index, node, error = get("index"), get("node"), get("error")
         key, value = get("key"), get("value")
-        if "value" not in data and kind != "invoke" and "result" in event:
+        if kind != "invoke" and "result" in event and (value is None or "value" not in data):
             value = event["result"]
+        others = other_fields(data, event=True)
+        if kind == "ok" and process in calls and _name(event["type"]) in _RETURNS:
+            answer = {"result": value, "error": error, **{name: data[name] for name, _ in others}}
+            if "value" in event and get("result") is not None:
+                answer |= {"value": event["value"], "result": event["result"]}
+            returns.append((len(entries), calls[process], Fields(answer)))
+            others = other_fields(answer, event=False)
         version, condition = version_fields(event)
         entries.append(
             Entry(
@@ -120,7 +141,16 @@ def read_objects(
                 node=node if isinstance(node, str) else None,
                 version=_frozen(version),
                 condition=_frozen(condition),
+                others=others,
             )
+        )
+        if kind == "invoke":
+            calls[process] = entries[-1]
+    answers = completions(text, [it[1] for it in returns], [it[2] for it in returns], warnings)
+    for (place, *_), it in zip(returns, answers, strict=True):
+        version = entries[place].version if it.version is None else it.version
+        entries[place] = replace(
+            entries[place], type=it.type, value=it.value, error=it.error, version=version
         )
     entries, assumed = with_nanoseconds(text, entries, times)
     history = assemble(text, entries, [*warnings, *assumed], keyed)

@@ -274,7 +274,10 @@ def first_unsupported(events: Sequence[Entry]) -> tuple[Entry, str] | None:
         maps = [(event, held) for event in answers if (held := _whole_map(event.value)) is not None]
         # If all reads return the same map, it may be the initial value of one object.
         if maps and (len(functions) > 1 or len({held for _, held in maps}) > 1):
-            return maps[0][0], "reads of several objects at once, such as a bank's balances"
+            return maps[0][0], (
+                "reads of several objects at once, such as a bank's balances. If the map is the "
+                "answer for one key, record only its value"
+            )
     return None
 
 

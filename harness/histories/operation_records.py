@@ -6,40 +6,21 @@ Each record becomes a call and a completion, which are interpreted like those of
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, TypeAlias
 
 from harness.core.operations import History
 from harness.core.values import freeze
+from harness.histories.answers import completions
 from harness.histories.edn import Text
 from harness.histories.entry import Entry, process_of
-from harness.histories.field_names import operation_fields
-from harness.histories.interpret import MISSING, WITHOUT_ARGUMENT, assemble
+from harness.histories.field_names import Fields
+from harness.histories.function_names import usual_name
+from harness.histories.interpret import WITHOUT_ARGUMENT, assemble
+from harness.histories.ties import with_order_of_clients
 from harness.histories.times import with_nanoseconds
-from harness.histories.versions import version_fields
 
-_SUCCESS = frozenset(
-    ("ok", "success", "succeeded", "successful", "completed", "complete", "done", "true", "acked")
-)
-_REFUSED = MISSING | {
-    "refused",
-    "rejected",
-    "aborted",
-    "conflict",
-    "denied",
-    "mismatch",
-    "value-mismatch",
-    "version-mismatch",
-    "errversion",
-    "precondition-failed",
-}
-_FAILED = frozenset(("fail", "failed", "failure"))
-_UNKNOWN = frozenset(("info", "unknown", "indeterminate", "maybe"))
-_UNCLEAR = frozenset(("error", "timeout", "timed-out", "exception", "cancelled", "false"))
-_STATUSES = _SUCCESS | _REFUSED | _FAILED | _UNKNOWN | _UNCLEAR
 _CODES = {0: "get", 1: "put", 2: "append"}
 """The functions that Porcupine's examples represent by numbers."""
 _NUMBERED = "functions that are numbers are read as 0 get, 1 put, 2 append (or cas)"
@@ -48,46 +29,9 @@ _Pair: TypeAlias = tuple[Entry, Entry]
 """The call of an operation and its completion."""
 
 
-class _Fields:
-    """The fields of an object by their usual names."""
-
-    def __init__(self, data: Mapping[str, Any]) -> None:
-        self._data, self._names = data, operation_fields([*data])
-
-    def __contains__(self, field: str) -> bool:
-        return field in self._names
-
-    def get(self, field: str, default: Any = None) -> Any:
-        """The value of a field, or the default if there is no such field."""
-        return self._data[self._names[field]] if field in self._names else default
-
-    def within(self, field: str) -> _Fields:
-        """The fields of the object in a field. They are empty if there is no such object."""
-        inner = self.get(field)
-        return _Fields(inner if isinstance(inner, dict) else {})
-
-    def versions(self) -> tuple[Any, Any]:
-        """The version in these fields, and the version that the operation requires."""
-        return version_fields(self._data)
-
-    def request(self) -> _Fields:
-        """The fields that describe the call. They may be in an object of their own."""
-        return next((it for it in map(self.within, ("value", "f")) if "f" in it), self)
-
-
-@dataclass(frozen=True, slots=True)
-class _Answer:
-    """What an operation returned. ``status`` is a word for its outcome, or None."""
-
-    result: Any
-    status: str | None
-    error: Any
-    version: Any = None
-
-
 def is_operation(data: Mapping[str, Any]) -> bool:
     """Whether an object is an operation with its start, and not an event."""
-    fields = _Fields(data)
+    fields = Fields(data)
     return (
         "start" in fields and "f" in fields.request() and ("process" in fields or "end" in fields)
     )
@@ -108,62 +52,56 @@ def read_operations(
     known = len(warnings)
     warned = [*warnings, "each record is one operation, and counts as an invoke and a completion"]
     calls: list[Entry] = []
-    answers: list[_Answer] = []
-    arguments: list[Any] = []
-    starts, ends = [], []
-    ended = unclear = False
+    records: list[Fields] = []
     for at, data in objects:
-        fields = _Fields(data)
-        call = _call(text, at, fields, len(calls), warned)
-        calls.append(call)
-        answers.append(_answer(fields, call.f))
-        arguments.append(fields.get("value") if "result" in fields else None)
-        starts.append(fields.get("start"))
-        ends.append(fields.get("end"))
-        ended = ended or "end" in fields
-        unclear = unclear or (call.f not in WITHOUT_ARGUMENT and fields.versions()[0] is not None)
+        records.append(Fields(data))
+        calls.append(_call(text, at, records[-1], len(calls), warned))
     if len(warnings) > known:
         # Clients often record an operation when it ends. So a write may be missing that was read.
         words = "the file is cut off. A missing write may explain a read, so pass the whole file"
         raise text.error(len(text.content), words)
-    if calls and not ended:
+    if calls and not any("end" in it for it in records):
         raise text.error(calls[0].at, "the operations have no end. Add the time as the field `end`")
-    if unclear and all(call.condition is None for call in calls):
-        calls = [replace(call, version=None) for call in calls]
-        answers = [replace(answer, version=None) for answer in answers]
+    if _NUMBERED in warned:
+        _check_numbers(text, calls)
+    calls = _with_keys(
+        calls, [it.get("value") if "result" in it else None for it in records], warned
+    )
+    calls = _with_expected_values(calls, records, warned)
+    answers = [
+        replace(answer, type="info") if answer.type == "ok" and it.get("end") is None else answer
+        for answer, it in zip(completions(text, calls, records, warned), records, strict=True)
+    ]
+    events = calls + [it.numbered(len(calls) + at, None) for at, it in enumerate(answers)]
+    if all(call.condition is None for call in calls) and any(
+        call.f not in WITHOUT_ARGUMENT and it.versions()[0] is not None
+        for call, it in zip(calls, records, strict=True)
+    ):
+        events = [replace(it, version=None) for it in events]
         warned.append(
             "versions are not judged, because a record does not show whether a write sent or "
             "received its version"
         )
-    calls = _with_keys(calls, arguments, warned)
-    types = _types(answers, ends, warned)
-    completions = [
-        replace(
-            call,
-            type=kind,
-            value=freeze(answer.result),
-            error=freeze(answer.error),
-            index=len(calls) + place,
-            version=freeze(answer.version),
-            condition=None,
-        )
-        for place, (call, kind, answer) in enumerate(zip(calls, types, answers, strict=True))
-    ]
     # The end of an unanswered operation does not matter, but it must not delay the next one.
     ends = [
-        start if kind == "info" or end is None else end
-        for start, end, kind in zip(starts, ends, types, strict=True)
+        it.get("start" if answer.type == "info" or it.get("end") is None else "end")
+        for answer, it in zip(answers, records, strict=True)
     ]
-    entries, assumed = with_nanoseconds(text, calls + completions, starts + ends)
+    entries, assumed = with_nanoseconds(text, events, [it.get("start") for it in records] + ends)
     instants = {entry.time for entry in entries}
     if len(instants) < len(entries) and not any((time or 0) % 10**9 for time in instants):
         warned.append("times are whole seconds: operations in the same second count as concurrent")
     pairs = list(zip(entries[: len(calls)], entries[len(calls) :], strict=True))
     events = _in_order(text, pairs, warned)
-    return assemble(text, events, [*warned, *assumed], keyed, untied=True)
+    history = assemble(text, events, [*warned, *assumed], keyed, untied=True)
+    if len(instants) == len(entries) or {it.process for it in events} != {
+        it.process for it in calls
+    } - {""}:
+        return history  # There are no equal times, or a process may be several clients.
+    return replace(history, operations=with_order_of_clients(history.operations))
 
 
-def _call(text: Text, at: int, fields: _Fields, index: int, warnings: list[str]) -> Entry:
+def _call(text: Text, at: int, fields: Fields, index: int, warnings: list[str]) -> Entry:
     request, node = fields.request(), fields.get("node")
     given = fields.get("process")
     process = process_of(given) if isinstance(given, int | float | str) else None
@@ -192,13 +130,44 @@ def _call(text: Text, at: int, fields: _Fields, index: int, warnings: list[str])
         "" if process is None else process,
         "invoke",
         f,
-        None if f in WITHOUT_ARGUMENT else freeze(value),
+        None if usual_name(f) in WITHOUT_ARGUMENT else freeze(value),
         freeze(request.get("key", fields.get("key"))),
         index=index,
         node=node if isinstance(node, str) else None,
         version=None if request is fields else freeze(request.versions()[0]),
         condition=freeze(request.versions()[1]),
+        others=fields.others() if request is fields else fields.others() + request.others(),
     )
+
+
+def _check_numbers(text: Text, calls: Sequence[Entry]) -> None:
+    """Raises FormatError if the numbers of the functions are not those of Porcupine's examples."""
+    for number, f in _CODES.items():
+        some = [it for it in calls if it.f == f != "get"]
+        if some and all(it.value in (None, "") for it in some):
+            words = f"function {number} has no value, so it is no {f}. Record the functions' names"
+            raise text.error(some[0].at, words)
+
+
+def _with_expected_values(
+    calls: list[Entry], records: Sequence[Fields], warnings: list[str]
+) -> list[Entry]:
+    """Replaces each write that names the old value by a compare-and-set."""
+    expected = {
+        place: freeze(old)
+        for place, (call, it) in enumerate(zip(calls, records, strict=True))
+        if usual_name(call.f) == "write" and (old := it.request().get("expected"))
+    }
+    if not expected:
+        return calls
+    if not {it.value for it in calls}.issuperset(expected.values()):
+        warnings.append("the expected values of writes are not judged, because no write has them")
+        return calls
+    warnings.append("a write with an expected value counts as a cas")
+    return [
+        replace(it, f="cas", value=(expected[at], it.value)) if at in expected else it
+        for at, it in enumerate(calls)
+    ]
 
 
 def _with_keys(calls: list[Entry], arguments: Sequence[Any], warnings: list[str]) -> list[Entry]:
@@ -226,79 +195,6 @@ def _with_keys(calls: list[Entry], arguments: Sequence[Any], warnings: list[str]
         value = others[0] if len(others) == 1 else tuple(others) or None
         found.append(replace(call, key=key, value=value))
     return found
-
-
-def _answer(fields: _Fields, f: str) -> _Answer:
-    result, status, error = fields.get("result"), fields.get("status"), fields.get("error")
-    inner = fields.within("result")
-    if "value" in inner or "status" in inner or "unknown" in inner:
-        result = inner.get("value") if inner.get("exists", True) else None
-        error = inner.get("error", error)
-        if "unknown" not in inner:
-            status = inner.get("status", status)
-        elif inner.get("unknown"):
-            status = "unknown"
-        elif f == "cas":
-            # In Porcupine's etcd model, only a compare-and-set uses the field `ok`.
-            result = inner.get("status")
-    elif (
-        # A read must have another field for the value that it returned.
-        (f not in WITHOUT_ARGUMENT or "value" in fields)
-        and status is None
-        and isinstance(result, str)
-        and _word(result) in _STATUSES
-    ):
-        status, result = result, None
-    no_result = "result" not in fields or (result is None and fields.get("result") is not None)
-    if f in WITHOUT_ARGUMENT and no_result and fields.request() is fields:
-        result = fields.get("value")
-    word, reason = _word(status), _word(error)
-    if reason is not None and reason not in _SUCCESS and (word is None or word in _SUCCESS):
-        word = reason if reason in _STATUSES else "error"
-    version = next((it for it, _ in (inner.versions(), fields.versions()) if it is not None), None)
-    if version == 0 and f not in WITHOUT_ARGUMENT:
-        version = None  # A write creates at least version 1. This is the default of an empty field.
-    return _Answer(result, word, word if error is None and word in MISSING else error, version)
-
-
-def _word(status: object) -> str | None:
-    """A status in its usual form, such as ``timed-out``. HTTP's codes are statuses, too."""
-    match status:
-        case None | "":
-            return None
-        case int() if not isinstance(status, bool):
-            return "ok" if status == 1 or 200 <= status < 300 else "error"
-        case _:
-            word = re.sub(r"[\s_]+", "-", str(status).strip().removeprefix(":").lower())
-            return None if word in ("none", "null", "nil") else word
-
-
-def _types(
-    answers: Sequence[_Answer], ends: Sequence[object], warnings: list[str]
-) -> Sequence[str]:
-    """The type of each completion.
-
-    An error does not prove that an operation had no effect, because the request may have arrived.
-    The word ``fail`` proves it only if the file has another word for unknown outcomes.
-    """
-    definite: AbstractSet[str | None] = _REFUSED
-    if any(answer.status in _UNKNOWN for answer in answers):
-        definite = _REFUSED | _FAILED
-    types = []
-    unclear: Counter[str] = Counter()
-    for answer, end in zip(answers, ends, strict=True):
-        if answer.status in definite:
-            types.append("fail")
-        elif end is None or answer.status in _UNKNOWN:
-            types.append("info")
-        elif answer.status is None or answer.status in _SUCCESS:
-            types.append("ok")
-        else:
-            types.append("info")
-            unclear[answer.status[:40]] += 1
-    for status, count in unclear.items():
-        warnings.append(f"operations with the status {status} may have taken effect: {count}")
-    return types
 
 
 def _in_order(text: Text, pairs: Sequence[_Pair], warnings: list[str]) -> list[Entry]:

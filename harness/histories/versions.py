@@ -60,7 +60,7 @@ class Noted:
 
 
 @lru_cache(maxsize=1000)
-def _fields(names: tuple[object, ...]) -> tuple[str | None, ...]:
+def version_names(names: tuple[object, ...]) -> tuple[str | None, ...]:
     """The names of the first fields in :data:`_VERSIONS`, :data:`_CONDITIONS` and :data:`_ABSENT`.
 
     None if there is none.
@@ -72,7 +72,7 @@ def _fields(names: tuple[object, ...]) -> tuple[str | None, ...]:
 
 def version_fields(event: Mapping[Any, Any]) -> tuple[Any, Any]:
     """The version in the fields of an event or of a map, and the version that it requires."""
-    version, condition, absent = names = _fields(tuple(event))
+    version, condition, absent = names = version_names(tuple(event))
     if names == (None, None, None):  # This condition only saves time.
         return None, None
     required = None if condition is None else event[condition]
@@ -214,7 +214,9 @@ def interpret_versions(
         calls = {}
         warnings.append("versions in calls are not judged, because they may not be conditions")
     conditions = calls | conditions
-    if zero_is_default or _succeeds_with_zero(known, conditions):
+    refused = (it.index for it in known if it.outcome is Outcome.FAIL and _is_refusal(it.error))
+    zero_is_condition = any(conditions.get(it) == 0 for it in refused)
+    if not zero_is_condition and (zero_is_default or _succeeds_with_zero(known, conditions)):
         conditions = {index: version for index, version in conditions.items() if version != 0}
         warnings.append("version 0 in calls is not judged, because it may mean no condition")
     indexes = sorted(conditions.keys() | answers.keys())
@@ -336,7 +338,7 @@ def _is_refusal(error: str | None) -> bool:
 
 
 def _succeeds_with_zero(operations: Sequence[Operation], conditions: Mapping[int, Version]) -> bool:
-    """Whether writes with version 0 succeed again and again, and are never refused.
+    """Whether writes with version 0 succeed again and again.
 
     Then 0 probably means that there is no condition.
     """
@@ -345,8 +347,6 @@ def _succeeds_with_zero(operations: Sequence[Operation], conditions: Mapping[int
     for it in operations:
         if conditions.get(it.index) != 0:
             continue
-        if it.outcome is Outcome.FAIL and _is_refusal(it.error):
-            return False
         if it.outcome is Outcome.OK and it.end is not None:
             again += ended.get(it.call.key, it.start) < it.start
             ended[it.call.key] = min(it.end, ended.get(it.call.key, it.end))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.registry import LinearizabilityCheck
 from harness.checker.checks.revisions import RevisionCheck
+from harness.checker.checks.sums import SumCheck, comparable
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.versions import VersionCheck
 from harness.checker.models.guess import Guess, guess
@@ -21,9 +21,11 @@ from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending, RunRecord
-from harness.core.text_numbers import with_equal_numbers
+from harness.core.text_numbers import with_equal_numbers, with_numbers
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
+from harness.histories.doubts import Doubt
 from harness.histories.function_names import with_known_functions
+from harness.histories.spellings import with_plain_results
 from harness.runs.run_checks import Choices, Judged, run_timed
 from harness.runs.verdict import ending_of_history
 from harness.store import Recorded
@@ -39,11 +41,8 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     if judged.record.ending.outcome is not RunOutcome.BROKEN:
         return judged
     for doubt in recorded.doubts():
-        with suppress(UsageError):  # The other reading has a violation only for some models.
-            if doubt.otherwise is not None:
-                other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
-                if _is_broken(other.record.results):
-                    continue
+        if not _removes_violation(doubt, path, recorded, choices):
+            continue
         results = judged.record.results
         decisive, _ = gravest(results) or (results[0], None)
         words = (
@@ -55,6 +54,18 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     return judged
 
 
+def _removes_violation(doubt: Doubt, path: Path, recorded: Recorded, choices: Choices) -> bool:
+    """Whether the other reading of a file may be free of violations."""
+    if doubt.otherwise is None:
+        return True
+    try:
+        other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
+    except UsageError:  # It has a violation only for some models.
+        return not doubt.unlikely
+    outcome = other.record.ending.outcome
+    return outcome is RunOutcome.PASSED if doubt.unlikely else outcome is not RunOutcome.BROKEN
+
+
 def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks one reading of a file."""
     model = choices.model or recorded.header.model
@@ -63,6 +74,10 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     # Clients in Clojure convert values on purpose. So a single text does not prove that the system
     # stores all values as text.
     least = 1 if recorded.format.startswith(("json", "csv")) else 2
+    if recorded.format.partition(":")[0] in ("json", "csv"):
+        history = with_plain_results(history)
+    if recorded.format.startswith("csv") and "append" not in history.called():
+        history = with_numbers(history)  # A cell does not show whether 5 is a text.
     recorded = replace(recorded, history=with_equal_numbers(history, least))
     if model is not None:
         return _judge_as(model, path, recorded, choices)
@@ -181,6 +196,12 @@ def _judge_as(
     elif history.versions:
         words = f"versions are judged only with --promise {LINEARIZABLE}"
         history = replace(history, warnings=(*history.warnings, words))
+    if history.sums and name in ("counter", "number"):
+        keys = comparable(history) if promise == LINEARIZABLE else []
+        checkers += [SumCheck()] if keys else []
+        if left := len(history.sums) - sum(map(len, keys)):
+            words = f"the results of increments are not judged: {left:,}"
+            history = replace(history, warnings=(*history.warnings, words))
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
     decisive, _ = gravest(results) or (results[0], None)
     how = ending_of_history(history, decisive, model_given=choices.model is not None)

@@ -19,7 +19,7 @@ from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import LINEARIZABLE, CheckResult, ExitCode, Verdict, worst, worst_exit
-from harness.runs.adequacy import adequacy, nothing_compared, nothing_succeeded
+from harness.runs.adequacy import adequacy, no_read_answered, nothing_compared, nothing_succeeded
 
 # -- one run ------------------------------------------------------------------------------------
 
@@ -130,6 +130,8 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     ok, failed, _ = history.outcomes()
     missing = result.reason if ok else nothing_succeeded(len(history))
     legal = ok or (model_given and failed == len(history))
+    if ok and not model_given and (unread := no_read_answered(history.operations)):
+        missing, legal = unread, False
     if result.verdict is Verdict.UNKNOWN or not legal:
         words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))

@@ -186,8 +186,8 @@ def test_records_may_have_any_order_and_equal_times() -> None:
     history = read(write, look, first)
     assert {item.words(): (item.index, item.start, item.end) for item in history.operations} == {
         "write 2": (2, 1, 5),
-        "write 1": (0, 5, 5),
-        "read → nil": (1, 5, 5),
+        "write 1": (0, 6, 6),  # after the same client's first write
+        "read → nil": (1, 5, 7),  # concurrent with both
     }
 
 

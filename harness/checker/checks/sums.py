@@ -1,0 +1,79 @@
+"""Increments that return the value of their counter, as Redis' ``INCR`` does.
+
+While a counter only grows, each increment returns a higher number than the ones before it. This is
+true for the new value as well as for the old one. The reverse holds while it only falls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from harness.checker.checks.results import anomaly, counted, of_key, result_of
+from harness.core import findings
+from harness.core.operations import READS, History, Operation
+from harness.core.protocols import Evidence, Limits
+from harness.core.values import Value
+from harness.core.verdict import Anomaly, CheckResult
+
+
+class SumCheck:
+    """Finds numbers in :attr:`History.sums` that were returned twice, or that go back."""
+
+    name = "sums"
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+        """Runs the check, in O(n log n) for n operations."""
+        history = evidence.history
+        keys = comparable(history)
+        found = (it for some in keys for it in _wrong(some, history.sums))
+        return result_of(self.name, found, counted(sum(map(len, keys)), "increment"), None, {})
+
+
+def comparable(history: History) -> list[list[Operation]]:
+    """The answered increments of each counter that only grows or only falls.
+
+    Changes before the first of them do not matter. They often set the first value.
+    """
+    keys: dict[Value, list[Operation]] = {}
+    for it in history.operations if history.sums else ():
+        if it.call.f not in READS:
+            keys.setdefault(it.call.key, []).append(it)
+    found = []
+    for changes in keys.values():
+        answered = [it for it in changes if it.index in history.sums]
+        if _are_sums([history.sums[it.index] for it in answered]):
+            later = (it for it in changes if it.end is None or it.end >= answered[0].start)
+            found += [answered] if {*map(_direction, later)} in ({1}, {-1}) else []
+    return found
+
+
+def _are_sums(numbers: Sequence[int]) -> bool:
+    """Other answers than sums are mostly the same: a status, or a number of rows."""
+    different = len({*numbers} - {0, 1, 200, 201, 204})
+    return different > 0 and 4 * different >= len(numbers)
+
+
+def _direction(change: Operation) -> int:
+    """1 for an addition, -1 for a subtraction, and 0 for any other change."""
+    amount = 1 if change.call.value is None else change.call.value
+    adds = change.call.f in ("add", "increment", "inc")
+    return (amount > 0) - (amount < 0) if adds and isinstance(amount, int) else 0
+
+
+def _wrong(increments: Sequence[Operation], sums: Mapping[int, int]) -> Iterator[Anomaly]:
+    first, *others = sorted(increments, key=lambda it: sums[it.index] * _direction(it))
+    before = latest = first
+    for it in others:
+        number, where = sums[it.index], of_key(it.call.key)
+        if sums[before.index] == number == 0:
+            continue  # The counters of memcached stop at 0.
+        if sums[before.index] == number:
+            words = f"Two increments{where} both returned {number}."
+            yield anomaly(findings.SUM_RETURNED_TWICE, words, [before, it])
+        elif (it.end or 0) < latest.start:
+            words = (
+                f"The increment{where} by {latest.who} returned {sums[latest.index]}, but an "
+                f"earlier one had returned {number}."
+            )
+            yield anomaly(findings.COUNTER_GOING_BACK, words, [it, latest])
+        before, latest = it, max(latest, it, key=lambda one: one.start)

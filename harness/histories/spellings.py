@@ -1,0 +1,83 @@
+"""Results that a script recorded in another form than the arguments: ``(nil)``, ``b'a'``, ``YQ==``.
+
+A result that some operation wrote always stays as it is.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping, Set
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from harness.core.operations import History, Operation, Outcome
+from harness.core.values import Value, freeze, show
+from harness.histories.statuses import Status, status_of
+from harness.histories.versions import written
+
+_READS = frozenset({"read", "get", "dequeue"})
+
+
+def _only_cell(rows: Any) -> Any:
+    ((cell,),) = rows if isinstance(rows, tuple) and isinstance(rows[0], tuple) else ()
+    return cell
+
+
+_DECODERS: Mapping[str, Callable[[Any], Any]] = {
+    "lines": lambda it: str.rstrip(it, "\r\n"),
+    "printed bytes": lambda it: re.sub(r"\Ab(['\"])(.*)\1\Z", r"\2", it),
+    "Base64": lambda it: base64.b64decode(it, validate=True).decode(),
+    "JSON": lambda it: json.loads(it) if it[0] in '{["' else it,
+    "rows of a table": _only_cell,
+}
+
+
+def with_plain_results(history: History) -> History:
+    """Replaces words for nil and for errors, and decodes results if all of them are encoded."""
+    reads = [it for it in history.operations if it.call.f in _READS and it.outcome is Outcome.OK]
+    changes = [it for it in history.operations if it.call.f not in _READS]
+    given = {written(it) for it in changes} - {None}
+    results = {it.result for it in reads} - {None, ""}
+    collects = any(it.call.f in ("add", "append") for it in changes)
+    plain: dict[Value, Value] = {}
+    errors: set[Value] = set()
+    for result in results - given:
+        if isinstance(result, str) and any(map(str.isalpha, result)):
+            if status_of(result) in (None, Status.MISSING):
+                plain[result] = None
+            elif status_of(result) is Status.ERROR and not collects:
+                errors.add(result)
+        elif result is False or (result == () and not collects):
+            plain[result] = None
+    warnings = sorted(f"the result {show(it):.40} counts as nil" for it in plain)[:3]
+    warnings += sorted(f"the result {show(it):.40} counts as an error" for it in errors)[:3]
+    if given.isdisjoint(results):
+        for name, decoded in _decodings(results - errors - plain.keys(), given):
+            plain |= decoded
+            warnings.append(f"results are taken as {name}")
+            break
+    if not warnings:
+        return history
+
+    def changed(it: Operation) -> Operation:
+        if it.result in errors:
+            return replace(it, outcome=Outcome.FAIL, result=None, error=str(it.result))
+        return replace(it, result=plain[it.result]) if it.result in plain else it
+
+    operations = [changed(it) if it.call.f in _READS else it for it in history.operations]
+    return replace(history, operations=operations, warnings=(*history.warnings, *warnings))
+
+
+def _decodings(results: Set[Value], given: Set[Value]) -> Iterator[tuple[str, dict[Value, Value]]]:
+    """The decoders that change all results, and make a written value of at least one."""
+    known = given | {str(it) for it in given}
+    for name, decode in _DECODERS.items():
+        with suppress(ValueError, TypeError, IndexError, RecursionError):
+            decoded = {it: freeze(decode(it)) for it in results}
+            counts = all(str(it).isdigit() for it in decoded.values()) and name != "rows of a table"
+            fits = counts or not known.isdisjoint(decoded.values())
+            if decoded and fits and all(old != new for old, new in decoded.items()):
+                yield name, decoded

@@ -1,0 +1,67 @@
+"""What the status or the error of an operation means: ``200``, ``STORED``, ``redis: nil``."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from functools import lru_cache
+
+
+class Status(Enum):
+    """The meaning of a status. If an operation has several, the first one in this list counts."""
+
+    UNKNOWN = auto()
+    """The client says that it does not know the outcome."""
+    MISSING = auto()
+    """There was no such key, or the queue was empty."""
+    REFUSED = auto()
+    """The operation had no effect."""
+    FAILED = auto()
+    """The word ``fail``, which some clients use for every error, and others only for refusals."""
+    ERROR = auto()
+    """Something went wrong, but the operation may have taken effect."""
+    OTHER = auto()
+    """A word without a known meaning."""
+    SUCCESS = auto()
+
+
+_THING = "key|item|object|blob|document|record|row|entry|value"
+_PATTERNS = {
+    Status.SUCCESS: r"ok|success(ful)?|succeeded|completed?|done|true|yes|1|ack(ed|nowledged)?"
+    r"|stored|committed|applied|written|created|updated|deleted|swapped|found|hit|acquired|granted"
+    r"|released|no-error|(http-)?20[0-14](-[a-z-]+)?|update-1",
+    Status.UNKNOWN: r"info|unknown|indeterminate|(err-?)?maybe",
+    # "leader not found" and "no such host" say nothing about the key.
+    Status.MISSING: r"(err-?)?not-?found(-error|-exception)?|miss(ing)?|absent|enoent|redis-nil"
+    r"|(queue-)?empty|key-error.*|(http-)?(error-)?(status-)?404(-.*)?"
+    rf"|(.*-)?(({_THING})-(not-found|does-not-exist)|no-?(such-?)?key|no-node(-error|-exception)"
+    r"|cache-miss|no-(rows|documents)|code-not-found)(-.*)?|errnokey|no-?node",
+    Status.REFUSED: r"refused|rejected|aborted|conflict|denied|rolled-back|not-stored|busy"
+    r"|((value|version|cas)-)?mismatch|err-?version|(already-)?exists|update-0|not-applied"
+    r"|(http-)?(40[0139]|412|423)(-[a-z-]+)?"
+    r"|(.*-)?(precondition-failed|conditional-check-failed)(-.*)?",
+    Status.FAILED: r"fail(ed|ure)?",
+    Status.ERROR: r"false|no|\d+|[45]\d\d-[a-z-]+|(readonly|moved|clusterdown|loading)-.*"
+    r"|(.*-)?(err(or)?|exception|e?timed?-?out|deadline|cancell?ed|unavailable|connection|econn\w+"
+    r"|leader|failed|eof)(-.*)?",
+}
+_NOTHING = frozenset({"", "none", "null", "nil", "n-a", "undefined"})
+_LONGEST = 300
+"""Only this number of characters of a status count, because an error may have a stack trace."""
+
+
+def status_of(data: object) -> Status | None:
+    """The meaning of a status or an error. None if it is empty, such as ``<nil>`` or ``-``."""
+    return None if data is None else _status(str(data)[:_LONGEST])
+
+
+@lru_cache(maxsize=10_000)
+def _status(text: str) -> Status | None:
+    # Go writes most errors to JSON as {}.
+    if re.fullmatch(r"-\d+|\{\}", text):
+        return Status.ERROR
+    spaced = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", text.removesuffix(".0"))
+    word = re.sub(r"[\W_]+", "-", spaced.lower()).strip("-")
+    if word in _NOTHING:
+        return None
+    return next((it for it, words in _PATTERNS.items() if re.fullmatch(words, word)), Status.OTHER)

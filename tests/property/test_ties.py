@@ -1,0 +1,37 @@
+"""Tests that separating a client's operations invents no order, and forgets none."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import permutations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from harness.core.operations import Call, Operation, Outcome
+from harness.histories.ties import with_order_of_clients
+
+STEPS = st.tuples(st.integers(0, 2), st.sampled_from("xy"), st.integers(1, 9), st.integers(0, 15))
+
+
+def order(operations):
+    pairs = permutations(operations, 2)
+    return {
+        (one.index, two.index)
+        for one, two in pairs
+        if one.call.key == two.call.key and one.end is not None and one.end < two.start
+    }
+
+
+@given(st.lists(STEPS, min_size=1, max_size=12), st.randoms())
+def test_the_order_lies_between_those_of_a_coarse_and_an_exact_clock(steps, rng):
+    exact, now = [], [0, 0, 0]
+    for index, (process, key, pause, duration) in enumerate(steps):
+        start = now[process] + pause
+        now[process] = start + duration
+        outcome, end = (Outcome.OK, now[process]) if duration else (Outcome.INFO, None)
+        exact.append(Operation(index, process, Call("write", key, index), outcome, start, end))
+    coarse = [replace(it, start=it.start // 10, end=it.end and it.end // 10) for it in exact]
+    rng.shuffle(coarse)
+    found = with_order_of_clients(sorted(coarse, key=lambda it: it.start))
+    assert order(coarse) <= order(found) <= order(exact)

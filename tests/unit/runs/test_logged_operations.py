@@ -1,0 +1,280 @@
+"""Tests the verdicts on operations as scripts log them, for a correct system and a faulty one."""
+
+from __future__ import annotations
+
+import base64
+import csv
+import json
+
+import pytest
+
+from harness.core.errors import UsageError
+from harness.runs.judge import judge
+from harness.runs.run_checks import Choices
+
+
+@pytest.fixture(params=["json", "csv"])
+def record(request, tmp_path):
+    """Checks operations that were made one after the other, each by its own client."""
+
+    def of(*steps, model=None):
+        rows = [
+            {"client": at, "start": 10 * at, "end": 10 * at + 5, **it}
+            for at, it in enumerate(steps)
+        ]
+        with (tmp_path / "history").open("w") as file:
+            if request.param == "json":
+                json.dump(rows, file)
+            else:
+                table = csv.DictWriter(file, sorted({name for row in rows for name in row}))
+                table.writeheader()
+                table.writerows({name: cell(it) for name, it in row.items()} for row in rows)
+        return judge(tmp_path / "history", Choices(model)).record
+
+    return of
+
+
+def cell(value):
+    return json.dumps(value) if isinstance(value, dict | list) else value
+
+
+@pytest.fixture
+def verdict(record):
+    return lambda *steps, **options: record(*steps, **options).ending.word
+
+
+def op(name, **fields):
+    return {"op": name, **fields}
+
+
+def put(value, **fields):
+    return op("put", value=value, **fields)
+
+
+def get(result=None, **fields):
+    return op("get", result=result, **fields)
+
+
+@pytest.mark.parametrize(
+    "nothing",
+    [
+        {"status": 404},
+        {"status": 404, "ok": False, "result": "Not Found"},
+        {"http_status": "404 Not Found"},
+        {"status": "miss"},
+        {"error": "redis: nil"},
+        {"error": "KeyError: 'x'"},
+        {"error": "kazoo.exceptions.NoNodeError"},
+        {"error": "An error occurred (NoSuchKey) when calling the GetObject operation"},
+        {"result": "(nil)"},
+        {"result": "NOT_FOUND"},
+        {"result": []},
+    ],
+)
+def test_a_missing_key(nothing, verdict):
+    assert verdict(put("a"), get("a"), op("delete"), get(**nothing)) == "valid"
+    assert verdict(put("a"), get("a"), get(**nothing)) == "invalid"
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        {"error": "leader not found"},
+        {"error": "no such host"},
+        {"error": "NoNodeAvailableException"},
+        {"error": "empty reply from server"},
+        {"status": 503},
+        {"result": "ERR timeout"},
+    ],
+)
+def test_other_errors_of_reads_prove_nothing(error, verdict):
+    assert verdict(put("a"), get("a"), get(**error)) == "valid"
+    assert verdict(put("a"), get(**error)) == "inadequate"
+
+
+@pytest.mark.parametrize(
+    ("field", "good", "bad"),
+    [
+        ("status", "200 OK", "503 Service Unavailable"),
+        ("status", 200, None),
+        ("status", "STORED", "SERVER_ERROR"),
+        ("code", 0, 1),
+        ("rc", 0, 7),
+        ("acked", True, False),
+        ("timed_out", False, True),
+        ("timeout", 5, True),
+        ("error_message", "<nil>", "broken pipe"),
+        ("result", 200, 503),
+        ("result", True, False),
+        ("result", "OK", "READONLY You can't write against a read only replica."),
+        ("result", {"Err": None}, {"Err": {}}),
+    ],
+)
+def test_a_write_with_an_error_may_take_effect(field, good, bad, verdict):
+    first = put("a", **{field: good})
+    assert verdict(first, put("b", **{field: good}), get("a")) == "invalid"
+    assert verdict(first, put("b", **{field: bad}), get("a"), get("b")) == "valid"
+
+
+@pytest.mark.parametrize("status", [409, 412, "ConditionalCheckFailedException", "NOT_STORED"])
+def test_a_refused_write_has_no_effect(status, verdict):
+    steps = put("a", status=200), put("b", status=status)
+    assert [verdict(*steps, get(it)) for it in "ab"] == ["valid", "invalid"]
+
+
+def test_an_unknown_status_of_all_writes_is_refused(verdict):
+    with pytest.raises(UsageError, match="the status 'fine' is unknown"):
+        verdict(put("a", status="fine"), put("b", status="fine"), get("a"))
+
+
+@pytest.mark.parametrize(
+    ("field", "yes", "no"),
+    [
+        ("result", 1, 0),
+        ("result", "OK", None),
+        ("result", "STORED", "EXISTS"),
+        ("result", "UPDATE 1", "UPDATE 0"),
+        ("result", "a", "b"),
+        ("result", {"[applied]": True}, {"[applied]": False}),
+        ("swapped", True, False),
+        ("rows_affected", 1, 0),
+    ],
+)
+def test_a_refused_cas(field, yes, no, verdict):
+    steps = put("a"), op("cas", value=["a", "b"], **{field: yes})
+    found = [verdict(*steps, op("cas", value=["a", "c"], **{field: it})) for it in (no, yes)]
+    assert found == ["valid", "invalid"]
+
+
+@pytest.mark.parametrize(("yes", "no"), [("OK", None), ("acquired", "busy"), (1, 0)])
+def test_a_refused_lock(yes, no, verdict):
+    first = op("lock", result=yes)
+    found = [verdict(first, op("lock", result=it), model="mutex") for it in (no, yes)]
+    assert found == ["valid", "invalid"]
+
+
+@pytest.mark.parametrize(
+    "encode",
+    [
+        "{}\n".format,
+        lambda it: str(it.encode()),
+        lambda it: base64.b64encode(it.encode()).decode(),
+        json.dumps,
+        lambda it: [[it]],
+    ],
+)
+def test_encoded_results(encode, record):
+    steps = put("a"), get(encode("a")), put("b")
+    assert record(*steps, get(encode("b"))).ending.word == "valid"
+    assert "old data" in record(*steps, get(encode("a"))).ending.sentence
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({"status": "new"}, {"status": "paid"}),
+        ({"value": 1, "by": "a"}, {"value": 1, "by": "b"}),
+        ("failed", "done"),
+        ("ok", "missing"),
+        (200, 404),
+        ("12e456", "13e456"),
+    ],
+)
+def test_data_that_looks_like_a_status(old, new, verdict):
+    steps = put(old), get(old), put(new)
+    assert [verdict(*steps, get(it)) for it in (new, old)] == ["valid", "invalid"]
+
+
+@pytest.mark.parametrize(
+    "where",
+    [
+        lambda key, node: {"doc_id": key},
+        lambda key, node: {"url": f"http://{node}:80/kv/{key}?try={node}"},
+        lambda key, node: {"key": "x", "bucket": key},
+    ],
+)
+def test_keys_in_other_fields(where, verdict):
+    steps = put("a", **where("p", "n1")), put("b", **where("q", "n1")), get("b", **where("q", "n2"))
+    assert [verdict(*steps, get(it, **where("p", "n3"))) for it in "ab"] == ["valid", "invalid"]
+
+
+def test_the_id_of_a_request_is_no_key(record):
+    found = record(put("a", id=1), put("b", id=2), get("a", id=3))
+    assert found.ending.word == "invalid"
+    assert "these fields are not judged: id" in found.history.warnings
+
+
+@pytest.mark.parametrize(
+    ("steps", "words"),
+    [
+        ([put("a", sku=1), put("b", sku=2), get("a", sku=1)], "sku is not the key"),
+        ([put("a"), op("get", seen="a")], "seen is not the result"),
+        ([get(0), op("incr", step=5), get(5)], "step is not the value"),
+        ([*(op("incr", value=it) for it in (1, 2, 3)), get(3)], "increment is its amount"),
+    ],
+)
+def test_a_field_may_have_another_meaning(steps, words, record):
+    ending = record(*steps).ending
+    assert (ending.word, words in ending.sentence) == ("unknown", True)
+
+
+def test_writes_need_a_value(verdict):
+    with pytest.raises(UsageError, match="If it is in text, name this field `value`"):
+        verdict(op("put", text="a"), op("put", text="b"), op("get", text="a"))
+
+
+TAGGED = [put("a", etag="ea"), get("a", etag="ea"), put("b", etag="eb")]
+COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
+
+
+@pytest.mark.parametrize(
+    ("steps", "right", "wrong"),
+    [
+        (TAGGED, put("c", if_match="eb"), put("c", if_match="ea")),
+        ([put("a")], put("b", nx=True, status=412), put("b", nx=True, status=200)),
+        ([put("a"), put("b")], put("c", expected="b"), put("c", expected="a")),
+        ([put("a")], op("setnx", value="b", result=False), op("setnx", value="b", result=True)),
+        (COUNTED, op("incr", result=4), op("incr", result=3)),
+        ([put(9), op("decr", result=8)], op("decr", result=7), op("decr", result=8)),
+        (COUNTED[1:], op("incr", result=4), op("incr", result=1)),
+        ([op("incr", result=1)] * 3, get(3), get(2)),
+        ([op("SET", value="10"), op("INCRBY", value="5")], get("15"), get("10")),
+        ([get(10), op("decr", value=-1)], get(9), get(11)),
+        ([put(1), get("1"), op("cas", value=["1", 2])], get("2"), get("1")),
+        ([op("push", value=1)], op("pop", value=1), op("pop", status="empty")),
+        ([op("lock", token=8), op("unlock", token=8)], op("lock", token=9), op("lock", token=7)),
+        (
+            [put(1), put(2, client=7)],
+            get(1, client=8, start=15),
+            get(1, client=7, start=15),
+        ),
+    ],
+)
+def test_the_last_operation_decides(steps, right, wrong, verdict):
+    assert [verdict(*steps, it) for it in (right, wrong)] == ["valid", "invalid"]
+
+
+def test_an_etag_returns_with_its_value(verdict):
+    assert verdict(*TAGGED, put("a", etag="ea"), put("c", if_match="ea")) == "valid"
+
+
+def test_a_negative_start_does_not_explain_a_lost_increment(verdict):
+    with pytest.raises(UsageError, match="legal only if it held -5 at first"):
+        verdict(op("incr", value=5), op("decr", value=2), op("incr", value=5), get(3))
+
+
+def test_a_loss_is_explained_although_the_counter_was_not_empty(record):
+    steps = op("add", value=1), get(101), op("add", value=500), get(101)
+    assert "lost data" in record(*steps).ending.sentence
+
+
+@pytest.mark.parametrize(("status", "word"), [(200, "invalid"), (503, "valid")])
+def test_events_whose_type_does_not_say_the_outcome(status, word, tmp_path):
+    steps = ("put", 1, 200), ("put", 2, status), ("get", 1, 200)
+    events = [
+        {"process": at, "f": f, "value": value, **more}
+        for at, (f, value, code) in enumerate(steps)
+        for more in ({"type": "call"}, {"type": "return", "status_code": code})
+    ]
+    (tmp_path / "history").write_text(json.dumps(events))
+    assert judge(tmp_path / "history", Choices()).record.ending.word == word
