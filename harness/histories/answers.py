@@ -129,9 +129,7 @@ def _answer(
 def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
     """What each field of an answer says about the outcome."""
     for name in ("error", "timedout", "exit", "status", "code", "ok", "changed"):
-        data = fields.get(name)
-        status = status_of(data)
-        if status is None:
+        if name not in fields or (status := status_of(data := fields.get(name))) is None:
             continue
         match name, data:
             case (("error" | "timedout"), (False | 0)):

@@ -34,6 +34,7 @@ _BLANK = re.compile(r"[\s,:]*")
 _HALF_WORD = re.compile(r"\s*(?:-|\.|[eE][+-]?|t|tr|tru|f|fa|fal|fals|n|nu|nul)?\Z")
 _DECODE = JSONDecoder(parse_constant=str).raw_decode
 _NAMES = ("process", "type", "f")
+_USUAL = frozenset({*_NAMES, "key", "value", "time", "index", "error", "node"})
 _RETURNS = frozenset({"return", "end", "response", "complete", "completion"})
 """Types of completions that do not say the outcome."""
 _TYPES = (
@@ -102,7 +103,8 @@ def _read_events(
     times: list[object] = []
     entries: list[Entry] = []
     for at, data in objects:
-        event = _plain(data)
+        usual = data.keys() <= _USUAL  # This condition only saves time.
+        event = data if usual else _plain(data)
         get = event.get
         try:
             process, kind, f = process_of(get("process")), _type(get("type")), _name(get("f"))
@@ -120,14 +122,14 @@ def _read_events(
         key, value = get("key"), get("value")
         if kind != "invoke" and "result" in event and (value is None or "value" not in data):
             value = event["result"]
-        others = other_fields(data, event=True)
+        others = () if usual else other_fields(data, event=True)
         if kind == "ok" and process in calls and _name(event["type"]) in _RETURNS:
             answer = {"result": value, "error": error, **{name: data[name] for name, _ in others}}
             if "value" in event and get("result") is not None:
                 answer |= {"value": event["value"], "result": event["result"]}
             returns.append((len(entries), calls[process], Fields(answer)))
             others = other_fields(answer, event=False)
-        version, condition = version_fields(event)
+        version, condition = (None, None) if usual else version_fields(event)
         entries.append(
             Entry(
                 at,
