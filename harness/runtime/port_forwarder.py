@@ -57,7 +57,7 @@ class PortForwarder:
             with suppress(asyncio.CancelledError, EnvironmentFailure):
                 await polling
             for server in self._servers.values():
-                server.close()
+                await _stop(server)
             for bound in self._sockets.values():
                 bound.close()
 
@@ -77,7 +77,7 @@ class PortForwarder:
                 if port in served[node] and key not in self._servers:
                     await self._open(key, self._connect)
                 elif port not in served[node] and key in self._servers:
-                    self._close(key)
+                    await self._close(key)
 
     async def _open(self, key: tuple[str, int], connect: Connect) -> None:
         async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -94,12 +94,25 @@ class PortForwarder:
 
         self._servers[key] = await asyncio.start_server(accept, sock=self._sockets[key])
 
-    def _close(self, key: tuple[str, int]) -> None:
+    async def _close(self, key: tuple[str, int]) -> None:
         number = self._sockets[key].getsockname()[1]
-        self._servers.pop(key).close()
+        await _stop(self._servers[key])
+        del self._servers[key]
         with self._lock:
             self._sockets[key].close()
             self._sockets[key] = _bind(number)
+
+
+async def _stop(server: asyncio.Server) -> None:
+    """Closes a server.
+
+    asyncio sets up a connection one turn of the loop after it has accepted it. If the server is
+    closed in between, the connection stays open without a handler, and its client waits in vain.
+    """
+    for listening in server.sockets:
+        asyncio.get_running_loop().remove_reader(listening.fileno())
+    await asyncio.sleep(0)
+    server.close()
 
 
 def _bind(port: int) -> socket.socket:
