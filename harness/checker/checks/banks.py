@@ -72,15 +72,16 @@ class BankCheck:
         operations = evidence.history.operations
         done = [it.call.f for it in operations if it.outcome is Outcome.OK]
         snapshots, moves = done.count("snapshot"), done.count("transfer")
+        opened = done.count("open")
         scope = (
             f"{counted(snapshots, 'snapshot')} and {counted(moves, 'transfer')} of "
-            f"{counted(len(parts), 'bank')}"
+            f"{counted(opened, 'bank')}"
         )
         unknown = None if snapshots and moves else f"nothing to check: {scope}"
         budget = Budget(limits)
         banks = [bank for bank in (_bank(*part) for part in parts.items()) if bank is not None]
         found = (item for bank in banks for item in _wrong(bank, budget))
-        figures = {"snapshots": snapshots, "transfers": moves, "banks": len(parts)}
+        figures = {"snapshots": snapshots, "transfers": moves, "banks": opened}
         return result_of(self.name, found, scope, unknown, figures, _losses(banks))
 
 
@@ -125,7 +126,8 @@ def _losses(banks: Sequence[Bank]) -> tuple[Loss, ...]:
         found.append(Loss(1, shown, {node_of(it): int(it in wrong) for it in bank.last}))
 
     def words_of(kind: str, total: int, where: str) -> str:
-        some = f"{total:,} of {counted(len(banks), 'bank')}"
+        opened = sum(it.opened.outcome is Outcome.OK for it in banks)
+        some = f"{total:,} of {counted(opened, 'bank')}"
         if kind == findings.LOST_MONEY:
             return f"{some} {'has' if total == 1 else 'have'} lost money."
         if kind == findings.MISSING:

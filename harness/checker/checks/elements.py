@@ -149,11 +149,13 @@ def duplicates(growth: GrowOnly) -> Iterator[Anomaly]:
                 found.setdefault(value, []).append((read, times))
     for value, ((read, times), *others) in found.items():
         element = growth.elements[value]
+        refused = [growth.refused[value]] if value in growth.refused else []
+        besides = ", and another addition of it was refused" if refused else ""
         yield anomaly(
             findings.DUPLICATE_ELEMENT,
             f"{_reader(read)} returned {show(value)} {repeated(times)}{in_key(growth.key)}, but it "
-            f"was added {repeated(element.chances)}{_also(others)}.",
-            [element.operation, read.operation],
+            f"was added {repeated(element.chances)}{besides}{_also(others)}.",
+            [element.operation, *refused, read.operation],
         )
 
 
@@ -202,10 +204,12 @@ def missing(growth: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterato
                 lacks.append(value)
         if lacks:
             stale.append((read, lacks))
+    # An element may appear and disappear several times before it is gone.
+    gone = {it for it in again if growth.last and all(it not in one.present for one in growth.last)}
     vanished = {
         value
         for value in first
-        if growth.elements[value].acknowledged is None and value not in again
+        if growth.elements[value].acknowledged is None and (value not in again or value in gone)
     }
     found = [(first[value], value, 1) for value in vanished]
     for read, lacks in stale:
@@ -214,7 +218,8 @@ def missing(growth: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterato
             delays[read.operation.index] = read.start - known[late[0]][0]
             found.append((read, late[0], len(late)))
     for read, value, count in sorted(found, key=lambda item: item[0].end):
-        yield _missing(growth, value, known[value], read, count, again=value in again)
+        shown = _missing(growth, value, known[value], read, count, again=value in again)
+        yield replace(shown, kind=findings.VANISHED_ELEMENT) if value in vanished else shown
 
 
 def _missing(
@@ -234,7 +239,6 @@ def _missing(
         why = f"although its addition by {witness.who} had been acknowledged {before}"
     else:
         why = f"although {witness.who} had read it {before}"
-    vanished = element.acknowledged is None and not again
     after = ""
     if again:
         after = "; a later read returned it"
@@ -242,7 +246,7 @@ def _missing(
         after = "; no later read returned it"
     more = f"; it lacks {counted(count - 1, 'more element')}" if count > 1 else ""
     return anomaly(
-        findings.VANISHED_ELEMENT if vanished else findings.STALE_READ,
+        findings.STALE_READ,
         f"{_reader(read)} lacks {show(value)}{in_key(growth.key)}, {why}{after}{more}.",
         [element.operation, witness, read.operation],
     )

@@ -43,6 +43,9 @@ EXPIRED = (
 )
 """Findings that occur when a lock expires."""
 
+RETRY_NS = 100_000_000
+"""Clients hardly ever send a request again after a shorter wait for the answer."""
+
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a server's last log line."""
 
@@ -108,7 +111,7 @@ def _sent_again(record: RunRecord, anomaly: Anomaly) -> str:
     least = min(longest, default=0)
     waits = [waited_ns(it) for it in record.history.operations if it.call.f in BLIND]
     share = sum(it >= least for it in waits) / max(1, len(waits))
-    if not longest or share ** len(longest) > ACCIDENT:
+    if least < RETRY_NS or share ** len(longest) > ACCIDENT:
         return ""
     how = (
         "got no answer" if least == inf else f"waited {show_ms(int(least))} or longer for an answer"

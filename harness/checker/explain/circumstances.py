@@ -25,7 +25,9 @@ def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ..
         return ()
     node, at_ns = culprit.node, end_of(culprit)
     since, role = cut_off_since(record, node, at_ns), role_at(record, node, at_ns)
-    facts = [_role_words(record, role, at_ns)] if role else []
+    # Nothing is known about roles if the client cannot ask for the leader.
+    known = any(it.term or it.role == "leader" for it in record.roles)
+    facts = [_role_words(record, role, at_ns)] if role and known else []
     if since is not None:
         facts.insert(0, f"had been cut off from the majority for {show_ms(at_ns - since)}")
     which = f", which {' and '.join(facts)}" if facts else ""

@@ -223,3 +223,16 @@ def test_one_loss_in_a_long_run_is_found(victim: int) -> None:
     result = judged("set", *broken)
     assert result.verdict is Verdict.INVALID
     assert kinds(result) == {"lost element"}
+
+
+def test_an_element_that_returns_once_before_it_is_gone_makes_no_read_stale():
+    adds = operation("add", 0, 0, 1), operation("add", 1, 2, None, INFO)
+    answers = [(0, 1), (0,), (0, 1), (0,), (0,)]
+    reads = (operation("read", it, 10 * at, 10 * at + 1) for at, it in enumerate(answers, 1))
+    assert kinds(judged("set", *adds, *reads)) == {"vanished element"}
+
+
+def test_a_duplicate_may_come_from_a_refused_addition():
+    adds = operation("add", 1, 0, 1), operation("add", 1, 2, 3, FAIL)
+    (found,) = judged("set", *adds, operation("read", (1, 1), 4, 5)).anomalies
+    assert "another addition of it was refused" in found.sentence
