@@ -152,6 +152,7 @@ async def conduct(
             # Otherwise a node may still be cut off, and lack data that is not lost.
             if all(record.undone for record in injector.records.values()):
                 journal.phase("final reads")
+                weaker = plan.spec.promise != LINEARIZABLE
                 await FinalReads(
                     cluster,
                     target,
@@ -160,7 +161,8 @@ async def conduct(
                     plan.nodes,
                     plan.spec.operation_timeout_s,
                     exact=run.simulated and isinstance(run.workload, Scripted),
-                    everywhere=plan.spec.promise != LINEARIZABLE,
+                    everywhere=weaker or not run.simulated,
+                    lag_s=plan.spec.recovery_timeout_s if weaker else 0.0,
                     reuse=not run.simulated,
                 ).run()
         finally:

@@ -6,6 +6,7 @@ other nodes are asked as well.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -27,6 +28,7 @@ from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.units import SECOND
 from harness.engine.clients import perform
 from harness.engine.journal import Journal
+from harness.engine.outdated_reads import outdated_reads
 
 PATIENCE_NS = 30 * SECOND
 """How long all calls without an answer may take together.
@@ -36,6 +38,9 @@ After that, nodes that did not answer their last call are not asked again.
 
 READY_S = 10.0
 """How long the final reads wait for a cluster that has stopped serving."""
+
+FIRST_PAUSE_S = 0.5
+"""The pause before reads of old data are repeated. The time of waiting doubles with each pause."""
 
 NOT_SENT = "not sent, because no node had answered the calls before"
 """The error of a final read that was not sent."""
@@ -51,8 +56,9 @@ class FinalReads:
     Attributes:
         exact: whether to make only the calls of the workload. A script of a simulated run already
             contains the calls that were made again.
-        everywhere: whether to read each key from every node. If a node may return old data, only
-            the answers of all nodes prove a loss.
+        everywhere: whether to read each key from every node. Only the answers of all nodes show
+            whether data is lost, or missing at some nodes.
+        lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
@@ -68,6 +74,7 @@ class FinalReads:
     timeout_s: float
     exact: bool = False
     everywhere: bool = False
+    lag_s: float = 0.0
     reuse: bool = False
     silent: set[str] = field(default_factory=set)
     last: str | None = None
@@ -99,6 +106,13 @@ class FinalReads:
                 await self.target.await_ready(self.cluster, READY_S)
                 self.silent.clear()
                 await self._make(left)
+        waited_s = 0.0
+        while waited_s < self.lag_s and (old := outdated_reads(self.journal.operations)):
+            pause_s = min(max(waited_s, FIRST_PAUSE_S), self.lag_s - waited_s)
+            await asyncio.sleep(pause_s)
+            waited_s += pause_s
+            serving = [it for it in self.nodes if it not in self.silent] or self.nodes
+            await self._make((call, serving) for call in old)
 
     def _steps(self) -> Iterator[Step]:
         """The calls of the workload. Reads of the same key at several nodes are one step."""

@@ -35,7 +35,7 @@ _PATTERNS = {
     Status.MISSING: r"(err-?)?not-?found(-error|-exception)?|miss(ing)?|absent|enoent|redis-nil"
     r"|(queue-)?empty|key-error.*|(http-)?(error-)?(status-)?404(-.*)?"
     rf"|(.*-)?(({_THING})-(not-found|does-not-exist)|no-?(such-?)?key|no-node(-error|-exception)"
-    r"|cache-miss|no-(rows|documents)|code-not-found)(-.*)?|errnokey|no-?node",
+    r"|cache-miss|no-(rows|documents)|code-not-found|error-404|404-client-error)(-.*)?|errnokey|no-?node",
     Status.REFUSED: r"refused|rejected|aborted|conflict|denied|rolled-back|not-stored|busy"
     r"|((value|version|cas)-)?mismatch|err-?version|(already-)?exists|update-0|not-applied"
     r"|(http-)?(40[0139]|412|423)(-[a-z-]+)?"

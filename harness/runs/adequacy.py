@@ -15,6 +15,7 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, READS, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
+from harness.histories.statuses import Status, status_of
 
 STOPPING = frozenset({"kill", "pause", "power", "churn"})
 """Faults that stop the server of each node that they hit, or cut the node off from all others."""
@@ -71,6 +72,13 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         yield f"{few(figures['ok'])} succeeded, fewer than {spec.min_operations:,}"
     if figures["unread_keys"] > MAX_UNREAD_SHARE * figures["final_keys"]:
         yield Adequacy(figures=figures).unread
+    if gone := [
+        it for it in _unread(record.history.operations) if status_of(it.error) is Status.MISSING
+    ]:
+        yield (
+            f"the final read of {gone[0].call.key} failed with “{gone[0].error}”, so its data may "
+            "be lost. The client must return None if a key has no value"
+        )
     asked = record.plan.spec.nemeses if record.plan else ()
     seen = {fault.kind for fault in record.faults}
     for name in asked:
@@ -183,15 +191,19 @@ def _fault_reasons(fault: FaultRecord) -> Iterator[str]:
             yield f"{who} ({fault.words}) was meant for the leader, {leader}, but hit another node"
 
 
-def _final_keys(operations: Sequence[Operation]) -> dict[str, int]:
-    """The figures about the final reads. A key without acknowledged changes has nothing to lose."""
+def _final(operations: Sequence[Operation]) -> list[Operation]:
+    """The final reads of keys with acknowledged changes. Other keys have nothing to lose."""
     changed = {
         it.call.key for it in operations if it.call.f not in READS and it.outcome is Outcome.OK
     }
-    final = [it for it in operations if it.final and it.call.key in changed]
-    keys = {it.call.key for it in final}
+    return [it for it in operations if it.final and it.call.key in changed]
+
+
+def _unread(operations: Sequence[Operation]) -> list[Operation]:
+    """The final reads of the keys that no node returned."""
+    final = _final(operations)
     read = {it.call.key for it in final if is_answer(it.outcome, it.error)}
-    return {"final_keys": len(keys), "unread_keys": len(keys - read)}
+    return [it for it in final if it.call.key not in read]
 
 
 def _figures(record: RunRecord) -> dict[str, int]:
@@ -220,4 +232,6 @@ def _figures(record: RunRecord) -> dict[str, int]:
         if operation.outcome is Outcome.OK and end is not None:
             figures["ok_during"] += any(began <= start and end < ended for _, began, ended in spans)
             figures["ok_after"] += start >= last_heal
-    return figures | _final_keys(operations)
+    figures["final_keys"] = len({it.call.key for it in _final(operations)})
+    figures["unread_keys"] = len({it.call.key for it in _unread(operations)})
+    return figures

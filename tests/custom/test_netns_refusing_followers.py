@@ -22,14 +22,19 @@ from tests.cli.commands import need
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
 
 STORE = """
-import json, os, sys
+import json, os, sys, threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 index, path = int(sys.argv[1]), sys.argv[2]
 data = json.load(open(path)) if os.path.exists(path) else {}
+lock = threading.Lock()
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
+        with lock:
+            self.answer()
+
+    def answer(self):
         key, _, value = self.path[1:].partition("/")
         if value:
             data[key] = int(value)
@@ -69,8 +74,12 @@ class Client:
             raise harness.Failed("not the leader") from None
 
 
-@pytest.mark.parametrize("durable", [True, False])
-def test_every_key_is_read_although_followers_refuse(tmp_path: Path, *, durable: bool) -> None:
+@pytest.mark.parametrize(
+    ("durable", "promise"), [(True, "linearizable"), (False, "linearizable"), (False, "sequential")]
+)
+def test_every_key_is_read_although_followers_refuse(
+    tmp_path: Path, promise: str, *, durable: bool
+) -> None:
     need("netns")
     (tmp_path / "store.py").write_text(STORE)
     file = "{data}/data.json" if durable else "-"
@@ -83,6 +92,8 @@ def test_every_key_is_read_although_followers_refuse(tmp_path: Path, *, durable:
         rate=300,
         time_limit=10,
         seed=1,
+        promise=promise,
+        recovery_timeout=30 if promise == "linearizable" else 10,
         keep_going=True,
         out=tmp_path / "runs",
     )

@@ -208,3 +208,19 @@ def test_a_client_is_replaced_only_after_an_unknown_outcome() -> None:
     asked(target, each(4), everywhere=True, reuse=True)
     assert Counter(node for node, *_ in target.clients) == {"n1": 1, "n2": 1, "n3": 4}
     assert all(client.closed == 1 for *_, client in target.clients)
+
+
+@pytest.mark.parametrize(("lag_s", "waited_s"), [(0, 0), (3, 4), (1000, 30)])
+def test_old_data_is_read_again_until_a_node_has_the_last_write(lag_s, waited_s, monkeypatch):
+    pauses: list[float] = []
+
+    async def sleep(seconds):
+        pauses.append(seconds)
+
+    def answer(node, call):
+        return OK if node == "n2" and sum(pauses) >= lag_s else Completion(Outcome.OK, None)
+
+    monkeypatch.setattr(asyncio, "sleep", sleep)
+    last = [("n1", Call("write", "k", 1)), ("n1", Call("read", "k"))]
+    asked(Nodes(lambda _: OK, of=answer), last, everywhere=True, lag_s=30)
+    assert sum(pauses) == waited_s

@@ -265,3 +265,10 @@ def test_a_live_violation_that_the_final_check_does_not_find_is_a_harness_failur
 def test_a_live_violation_that_the_final_check_cannot_decide_is_undecided() -> None:
     undecided = CheckResult("linearizable", Verdict.UNKNOWN, "gave up")
     assert ending(STOPPED, (undecided,)).word == "unknown"
+
+
+@pytest.mark.parametrize("error", ["no such key", "HTTPError: HTTP Error 404: Not Found"])
+def test_one_key_that_is_not_found_at_the_end_may_be_lost(error):
+    operations = final_reads([FAIL] + [Outcome.OK] * 19, error)
+    (reason,) = adequacy(record(operations, [], nemeses=())).reasons
+    assert "may be lost" in reason
