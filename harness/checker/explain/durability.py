@@ -89,6 +89,12 @@ def _fates(
             counts |= isinstance(read.result, int)
             found = read.result if isinstance(read.result, tuple) else (read.result,)
             results[read.call.key] += found
+    opened = [it for it in operations if it.call.f == "open" and it.outcome is Outcome.OK]
+    if banks := [it for it in opened if it.call.key in results]:
+        empty = {key for key, balances in results.items() if not any(balances)}
+        return [it for it in banks if it.call.key in empty], [
+            it for it in banks if it.call.key not in empty
+        ]
     changes = [
         it
         for it in operations

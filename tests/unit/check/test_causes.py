@@ -432,3 +432,17 @@ def test_elections_of_a_node_that_is_cut_off() -> None:
         "term makes the leader step down."
     )
     assert not reported(record, replace(alone, at_ns=ms(31e3)))
+
+
+def test_banks_that_were_only_in_memory():
+    lost = Anomaly("lost money", "Some have lost money.", at_ns=ms(6e4))
+
+    def as_bank(run):
+        operations = [
+            replace(it, call=replace(it.call, f="snapshot" if it.final else "open"))
+            for it in run.history.operations
+        ]
+        return replace(run, history=History(operations))
+
+    assert reported(as_bank(keys("write", LATE, EARLY)), lost) == IN_MEMORY
+    assert not reported(as_bank(keys("write", EARLY, LATE)), lost)
