@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import socket
 from typing import Any, cast
+
+import pytest
 
 from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.transport import Agent
@@ -45,5 +48,34 @@ def test_an_answer_arrives_after_the_client_has_closed_its_side() -> None:
             assert await asyncio.wait_for(reader.read(), 5) == b"answer"
             writer.close()
         server.close()
+
+    asyncio.run(go())
+
+
+@pytest.mark.parametrize("turns", range(5))
+def test_a_connection_that_arrives_while_the_port_closes_is_ended(turns):
+    class Stopping:
+        ports: tuple[int, ...] = (80,)
+
+        async def request(self, op):
+            return {"ports": {"a": self.ports}}
+
+    async def refuse(*_):
+        raise ConnectionRefusedError
+
+    async def go():
+        agent = Stopping()
+        forwarder = PortForwarder(cast(Agent, agent))
+        async with forwarder.running(refuse):
+            address = forwarder.address("a", 80)
+            await forwarder.update()
+            with socket.create_connection(address) as client:
+                client.setblocking(False)
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                agent.ports = ()
+                await forwarder.update()
+                with pytest.raises(ConnectionResetError):
+                    await asyncio.wait_for(asyncio.get_running_loop().sock_recv(client, 1), 10)
 
     asyncio.run(go())
