@@ -242,7 +242,7 @@ class History:
         versions: the versions in the file, by the ``index`` of the operation. Empty if there are
             none, or if their meaning is unclear. The harness records
             :attr:`Operation.position` instead.
-        sums: the numbers that additions returned, by the ``index`` of the operation.
+        sums: the numbers that additions and deletes returned, by the ``index`` of the operation.
         unread: the fields of the file whose meaning is unknown, each with its values by the
             ``index`` of the operation.
     """

@@ -64,6 +64,12 @@ def completions(
     alike: dict[tuple[str, bool], list[_Answer]] = {}
     for answer in answers:
         alike.setdefault((answer.f, answer.call.condition is None), []).append(answer)
+    _check_results(text, answers, records, written)
+    # If writes return 0 as well, it means that there was no error.
+    if all(it.result != 0 for it in answers if it.f == "write"):
+        for it in answers:
+            if it.f == "delete" and it.result == 0 and it.sign[0] is Status.SUCCESS:
+                it.signs.append((Status.REFUSED, "nothing deleted"))
     for group in alike.values():
         _compare(group, written)
         others = [it for it in group if it.sign[0] is Status.OTHER]
@@ -126,6 +132,18 @@ def _answer(
     return _Answer(call, f, result, signs, version, blank)
 
 
+def _check_results(
+    text: Text, answers: Sequence[_Answer], records: Sequence[Fields], written: Set[Value]
+) -> None:
+    """Raises FormatError if reads have a value but no result. It may be the expected value."""
+    reads = [pair for pair in zip(answers, records, strict=True) if pair[0].f in WITHOUT_ARGUMENT]
+    for answer, fields in reads if all(it.result is None for it, _ in reads) else ():
+        value = freeze(fields.get("value"))
+        if value is not None and value in written and answer.sign[0] is Status.SUCCESS:
+            words = "all reads have an empty result, but this one has a value"
+            raise text.error(answer.call.at, f"{words}. Move it to the result, or remove it")
+
+
 def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
     """What each field of an answer says about the outcome."""
     for name in ("error", "timedout", "exit", "status", "code", "ok", "changed"):
@@ -174,6 +192,11 @@ def _compare(answers: Sequence[_Answer], written: Set[Value]) -> None:
     flags = conditional and {*given} == {0, 1} and (f != "acquire" or given[0] == 1)
     codes = f not in ("increment", "add", "acquire") and _HTTP.issuperset(given)
     confirmed = conditional and any(given)
+    # Beside OK or a count, any other word is an error.
+    plain = f in ("increment", "decrement", "decr", "decrby", "delete") and not all(
+        map(_is_word, given)
+    )
+    plain = plain or Status.SUCCESS in map(status_of, filter(_is_word, {*given} - written))
     found = f == "cas" and not flags and _returns_old_values(answers)
     for it in answers:
         result, argument = it.result, it.call.value
@@ -189,7 +212,11 @@ def _compare(answers: Sequence[_Answer], written: Set[Value]) -> None:
             sign = (Status.ERROR, "nil") if confirmed else None
         elif flags or ((codes or _is_word(result)) and result not in written):
             status = status_of(result) or (Status.ERROR if conditional else Status.OTHER)
-            sign = None if status is Status.OTHER else (status, result)
+            sign = (
+                None
+                if status is Status.OTHER and not (plain and _is_word(result))
+                else (status, result)
+            )
         if sign is not None:
             it.signs.append(sign)
             it.result = None

@@ -146,6 +146,8 @@ def _objects(
     operation, event = operation_fields(names), event_fields(names)
     times = {operation.get("start"), operation.get("end"), event.get("time")}
     readers = [_time if separator != "," and name in times else _value for name in names]
+    if "key" in event:
+        readers[names.index(event["key"])] = _key
     rows = _rows(text, separator)
     at = 0
     try:
@@ -201,3 +203,9 @@ def _value(cell: str) -> Any:
 def _time(cell: str) -> Any:
     """Like :func:`_value`, but ``0,5`` is a number. As another value, it may be a list."""
     return _value(cell.replace(",", ".") if _DECIMAL_COMMA.fullmatch(cell.strip()) else cell)
+
+
+def _key(cell: str) -> Any:
+    """Like :func:`_value`, but ``1.1`` and ``1.10`` are different keys."""
+    value = _value(cell)
+    return cell.strip() if isinstance(value, float) and not value.is_integer() else value

@@ -6,9 +6,11 @@ The readings are made only if there is a violation, because some of them read th
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import pairwise
 from typing import NamedTuple
 
 from harness.core.errors import FormatError
@@ -16,7 +18,7 @@ from harness.core.operations import READS, History, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.csv_history import column_names, is_joined, uncut
 from harness.histories.edn import Text
-from harness.histories.function_names import usual_name
+from harness.histories.function_names import usual_name, with_known_functions
 from harness.histories.other_fields import own_reads, with_key
 
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
@@ -33,12 +35,14 @@ class Doubt(NamedTuple):
         advice: what the user can do, as a sentence.
         otherwise: the history if the assumption is wrong. None if it is unknown.
         unlikely: whether the other reading counts only if it passes.
+        model: the model for the other reading, if it needs another one.
     """
 
     assumption: str
     advice: str
     otherwise: History | None
     unlikely: bool = False
+    model: str | None = None
 
 
 def doubts(
@@ -59,8 +63,15 @@ def doubts(
     if _EXPIRES.search(text.content) or (
         table and any(re.fullmatch(_EXPIRY, name.lower()) for name in column_names(text))
     ):
-        advice = "Remove the field with the time to live, and record each expiry as a delete."
-        yield Doubt("no key expired", advice, _with_expiry(history))
+        yield _expiry(with_known_functions(history))
+    if _is_emptied(history.operations):
+        advice = "If they are, pass --model fifo-queue. Otherwise, name them write and read."
+        queue = "put and get are not the functions of a queue"
+        yield Doubt(queue, advice, history, unlikely=True, model="fifo-queue")
+    if named := _with_names_of_locks(history.operations):
+        other = replace(history, operations=named)
+        advice = "If they do, record them as the `key`."
+        yield Doubt("the values do not name different locks", advice, other, unlikely=True)
     if history.timed and (table or format.startswith("json")):
         lines = [line for line in text.content.split("\n") if line.strip()]
         if len(once := dict.fromkeys(lines)) < len(lines):
@@ -100,7 +111,11 @@ def _meanings(
                 for it in operations
             ],
         )
-    if values.keys().isdisjoint(reads) and all(it.call.value is None for it in operations):
+    if (
+        reads
+        and values.keys().isdisjoint(reads)
+        and all(it.call.value is None for it in operations)
+    ):
         yield (
             "value",
             [replace(it, call=replace(it.call, value=values.get(it.index))) for it in operations],
@@ -122,6 +137,40 @@ def _with_amounts_of_one(operations: Sequence[Operation]) -> list[Operation]:
         replace(it, call=replace(it.call, value=1)) if usual_name(it.call.f) == "increment" else it
         for it in operations
     ]
+
+
+def _is_emptied(operations: Sequence[Operation]) -> bool:
+    """Whether several values were put, and gets returned each of them once and then nothing."""
+    done = [it for it in operations if it.outcome is Outcome.OK]
+    put = Counter((it.call.key, it.call.value) for it in done if it.call.f == "put")
+    gets = [it for it in done if it.call.f == "get"]
+    taken = Counter((it.call.key, it.result) for it in gets if it.result is not None)
+    # If each get follows its put, this is a register that has lost its last value.
+    waited = any(
+        one.call.f == two.call.f == "put" and one.call.key == two.call.key
+        for one, two in pairwise(done)
+    )
+    return waited and put == taken and gets[-1].result is None
+
+
+def _with_names_of_locks(operations: Sequence[Operation]) -> list[Operation]:
+    """The operations if their values name the locks. Empty if the values may name the clients."""
+    locking = (usual_name(it.call.f) in ("acquire", "release") for it in operations)
+    if not all(locking) or any(it.call.key is not None for it in operations):
+        return []
+    pairs = {(it.process, it.call.value) for it in operations if isinstance(it.call.value, str)}
+    if len(pairs) in (len({it for it, _ in pairs}), len({it for _, it in pairs})):
+        return []
+    return with_key(operations, {it.index: it.call.value for it in operations})
+
+
+def _expiry(history: History) -> Doubt:
+    """The doubt about a history whose keys or locks have a time to live."""
+    if "acquire" in history.called():
+        advice = "If none did, remove the time to live. For fencing tokens, pass --model lease."
+        return Doubt("no lock expired", advice, history, model="lease")
+    advice = "Remove the field with the time to live, and record each expiry as a delete."
+    return Doubt("no key expired", advice, _with_expiry(history))
 
 
 def _with_expiry(history: History) -> History:

@@ -56,7 +56,23 @@ def with_tokens(operations: Sequence[Operation]) -> tuple[list[Operation], list[
         return plain, []
     kept: list[Operation] = []
     holds: dict[tuple[int, Value], _Hold] = {}
+    granted: dict[Value, Operation] = {}
     for it in plain:
+        if (
+            it.call.f == "acquire"
+            and it.outcome is Outcome.OK
+            and type(it.result) is int
+            and it.result
+        ):
+            before = granted.get(it.call.key, it)
+            if (
+                isinstance(before.result, int)
+                and before.result > it.result
+                and (before.end or 0) < it.start
+            ):
+                # The lock had a later holder, so this is no second acquire of the same one.
+                holds.pop((it.process, it.call.key), None)
+            granted[it.call.key] = it
         changed = (_acquire if it.call.f == "acquire" else _release)(it, holds)
         if changed is not None:
             kept.append(changed)

@@ -70,6 +70,8 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
         for item in history.operations
     ]
     warnings = [*history.warnings, words]
+    if "create" in names:
+        warnings.append("it is not judged whether a key existed before its create")
     if "acquire" in names.values():
         operations, assumed = with_tokens(operations)
         warnings += assumed

@@ -50,7 +50,22 @@ recorded call when they know it.
 _CONDITIONAL = frozenset({"cas", "acquire", "release"})
 """Functions that may answer with true or false: whether they changed anything."""
 _MISMATCHES = frozenset({MISMATCH, "value-mismatch", "did-not-match", "precondition-failed"})
-_ADDS = frozenset({"add", "increment", "inc", "incr", "incrby", "decrement", "decr", "decrby"})
+_COUNTING = frozenset(
+    (
+        "add",
+        "sadd",
+        "delete",
+        "del",
+        "increment",
+        "inc",
+        "incr",
+        "incrby",
+        "decrement",
+        "decr",
+        "decrby",
+    )
+)
+"""Functions that may return a sum, or the number of elements that they changed."""
 _FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
 """Functions that may fail because they find nothing."""
 _TOKEN = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
@@ -121,7 +136,7 @@ def assemble(
         key, argument = values.argument(call.f, call.value, last.value)
         answer = values.result(key, last.value)
         outcome, result, error = _completed(last, argument, answer)
-        if call.f in _ADDS and outcome is Outcome.OK and type(answer) is int:
+        if call.f in _COUNTING and outcome is Outcome.OK and type(answer) is int:
             sums[call.index or 0] = answer
         for name, value in call.others + last.others:
             if call.f in ("acquire", "lock") and _TOKEN.fullmatch(name):

@@ -92,6 +92,9 @@ def read_operations(
     if len(instants) < len(entries) and not any((time or 0) % 10**9 for time in instants):
         warned.append("times are whole seconds: operations in the same second count as concurrent")
     pairs = list(zip(entries[: len(calls)], entries[len(calls) :], strict=True))
+    brief = [(call.process, call.key, call.time) for call, end in pairs if call.time == end.time]
+    if len({*brief}) < len(brief):
+        warned.append("the order of a client's operations with equal times is not judged")
     events = _in_order(text, pairs, warned)
     history = assemble(text, events, [*warned, *assumed], keyed, untied=True)
     if len(instants) == len(entries) or {it.process for it in events} != {
@@ -156,12 +159,13 @@ def _with_expected_values(
     expected = {
         place: freeze(old)
         for place, (call, it) in enumerate(zip(calls, records, strict=True))
-        if usual_name(call.f) == "write" and (old := it.request().get("expected"))
+        if usual_name(call.f) in ("write", "delete") and (old := it.request().get("expected"))
     }
     if not expected:
         return calls
-    if not {it.value for it in calls}.issuperset(expected.values()):
-        warnings.append("the expected values of writes are not judged, because no write has them")
+    deletes = any(usual_name(calls[at].f) == "delete" for at in expected)
+    if deletes or not {it.value for it in calls}.issuperset(expected.values()):
+        warnings.append("the expected values of writes and deletes are not judged")
         return calls
     warnings.append("a write with an expected value counts as a cas")
     return [

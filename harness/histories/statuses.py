@@ -38,10 +38,11 @@ _PATTERNS = {
     r"|cache-miss|no-(rows|documents)|code-not-found|error-404|404-client-error)(-.*)?|errnokey|no-?node",
     Status.REFUSED: r"refused|rejected|aborted|conflict|denied|rolled-back|not-stored|busy"
     r"|((value|version|cas)-)?mismatch|err-?version|(already-)?exists|update-0|not-applied"
+    r"|not-(owner|holder|held)"
     r"|(http-)?(40[0139]|412|423)(-[a-z-]+)?"
     r"|(.*-)?(precondition-failed|conditional-check-failed)(-.*)?",
     Status.FAILED: r"fail(ed|ure)?",
-    Status.ERROR: r"false|no|\d+|[45]\d\d-[a-z-]+|(readonly|moved|clusterdown|loading)-.*"
+    Status.ERROR: r"false|no|\d+|[45]\d\d-[a-z-]+|(readonly|moved|clusterdown|loading|oom)-.*"
     r"|(.*-)?(err(or)?|exception|e?timed?-?out|deadline|cancell?ed|unavailable|connection|econn\w+"
     r"|leader|failed|eof)(-.*)?",
 }

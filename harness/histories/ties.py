@@ -39,7 +39,7 @@ def with_order_of_clients(operations: Sequence[Operation]) -> Sequence[Operation
 
     def time(it: Operation, instant: int, *, ends: bool) -> int:
         if split.get((it.call.key, instant)) != it.process:
-            return moved[instant] + (2 if ends and instant in wide else 0)
+            return moved[instant] + (2 if ends and (it.call.key, instant) in split else 0)
         # An unanswered operation may have had no duration, too.
         return moved[instant] + (1 if it.end in (it.start, None) else 0 if ends else 2)
 

@@ -35,7 +35,7 @@ _ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
 """Names of fields with ``*`` or true if the object must not exist, which is version 0."""
 Version: TypeAlias = int | str
 _READS = frozenset({"read", "get"})
-_WRITES = frozenset({"write", "put", "cas"})
+_WRITES = frozenset({"write", "put", "set", "cas"})
 _COUNTERS = 10_000_000
 """Numbers from here on may be hashes or contain a time. So only their equality has a meaning."""
 _MAYBE = re.compile(r":?(?:err)?[-_ ]?maybe", re.IGNORECASE)
@@ -292,6 +292,13 @@ def _confirmed(operations: Sequence[Operation], answers: dict[int, Version]) -> 
     texts = any(isinstance(it, str) for it in answers.values())
     confirmed = confirmed and sum(matches) >= 0.9 * len(matches) and not (repeated and texts)
     reads = {it.index for it in operations if it.call.f in _READS} & answers.keys()
+    # If a missing key has several versions, reads return that of the whole store.
+    missing = {
+        (it.call.key, answers[it.index])
+        for it in operations
+        if it.index in reads and it.result is None
+    }
+    confirmed = confirmed and len(missing) == len({key for key, _ in missing})
     if confirmed or not reads:
         return answers
     return {index: answers[index] for index in reads}

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from harness.checker.checks.duplicates import DuplicateCheck, has_repeated_elements
-from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS
+from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS, explaining
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.registry import LinearizabilityCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sums import SumCheck, comparable
 from harness.checker.checks.unique_ids import UniqueIdsCheck
-from harness.checker.checks.versions import VersionCheck
+from harness.checker.checks.versions import UNCLEAR, VersionCheck
+from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
 from harness.core.errors import UsageError
@@ -40,13 +41,19 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     judged = _judge(path, recorded, choices)
     if judged.record.ending.outcome is not RunOutcome.BROKEN:
         return judged
+    choices = replace(choices, limits=explaining(choices.limits))
     for doubt in recorded.doubts():
-        if not _removes_violation(doubt, path, recorded, choices):
+        outcome = _outcome_otherwise(doubt, path, recorded, choices)
+        late = outcome is RunOutcome.UNDECIDED
+        if outcome is RunOutcome.BROKEN or (
+            doubt.unlikely and not late and outcome is not RunOutcome.PASSED
+        ):
             continue
+        head = "The limits were too low to decide whether there" if late else "There"
         results = judged.record.results
         decisive, _ = gravest(results) or (results[0], None)
         words = (
-            f"There is a violation only if {doubt.assumption}. {doubt.advice} "
+            f"{head} is a violation only if {doubt.assumption}. {doubt.advice} "
             f"The violation: {decisive.reason}"
         )
         ending = Ending.of(RunOutcome.UNDECIDED, words)
@@ -54,16 +61,18 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     return judged
 
 
-def _removes_violation(doubt: Doubt, path: Path, recorded: Recorded, choices: Choices) -> bool:
-    """Whether the other reading of a file may be free of violations."""
+def _outcome_otherwise(
+    doubt: Doubt, path: Path, recorded: Recorded, choices: Choices
+) -> RunOutcome | None:
+    """The outcome for the other reading. None if it is unknown, or depends on the model."""
     if doubt.otherwise is None:
-        return True
+        return None
+    choices = replace(choices, model=doubt.model or choices.model)
     try:
         other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
-    except UsageError:  # It has a violation only for some models.
-        return not doubt.unlikely
-    outcome = other.record.ending.outcome
-    return outcome is RunOutcome.PASSED if doubt.unlikely else outcome is not RunOutcome.BROKEN
+    except UsageError:
+        return None
+    return other.record.ending.outcome
 
 
 def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -193,16 +202,13 @@ def _judge_as(
         checkers.append(DuplicateCheck())
     if promise == LINEARIZABLE:
         checkers += _further_checks(history, name)
-    elif history.versions:
-        words = f"versions are judged only with --promise {LINEARIZABLE}"
-        history = replace(history, warnings=(*history.warnings, words))
-    if history.sums and name in ("counter", "number"):
-        keys = comparable(history) if promise == LINEARIZABLE else []
-        checkers += [SumCheck()] if keys else []
-        if left := len(history.sums) - sum(map(len, keys)):
-            words = f"the results of increments are not judged: {left:,}"
-            history = replace(history, warnings=(*history.warnings, words))
+    counters = (
+        comparable(history) if promise == LINEARIZABLE and name in ("counter", "number") else []
+    )
+    checkers += [SumCheck()] if counters else []
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
+    warnings = _not_judged(history, results, promise, sum(map(len, counters)))
+    history = replace(history, warnings=(*history.warnings, *warnings))
     decisive, _ = gravest(results) or (results[0], None)
     how = ending_of_history(history, decisive, model_given=choices.model is not None)
     record = RunRecord(
@@ -218,6 +224,28 @@ def _judge_as(
     return Judged(path, record, model, recorded.format, check_ms, explain_ms)
 
 
+def _not_judged(
+    history: History, results: Sequence[CheckResult], promise: str, sums: int
+) -> Iterator[str]:
+    """Warnings about what the checks leave out. ``sums`` results of increments are checked."""
+    for unclear in filter(None, (it.figures.get(UNCLEAR) for it in results)):
+        yield f"conditions that may count differently from the answers are not judged: {unclear}"
+    keys = {it.call.key for it in history.operations}
+    if both := sorted(it for it in keys if isinstance(it, int) and str(it) in keys):
+        yield f'the keys {both[0]} and "{both[0]}" count as different objects'
+    if left := len(history.sums) - sums:
+        yield f"numbers that additions or deletes returned are not judged: {left:,}"
+    if promise == LINEARIZABLE:
+        return
+    if history.versions:
+        yield f"versions are judged only with --promise {LINEARIZABLE}"
+    if renumbered_clients(history.operations):
+        yield (
+            "after an unknown outcome a process counts as a new client, because it may have "
+            "reconnected: its order before and after this call is not judged"
+        )
+
+
 def _further_checks(history: History, model: str | None) -> list[Checker]:
     """The checks of versions and fencing tokens, if the history has any.
 
@@ -230,6 +258,6 @@ def _further_checks(history: History, model: str | None) -> list[Checker]:
     acquires = [it for it in history.operations if it.call.f == "acquire"]
     tokens = [it.result for it in acquires if it.outcome is Outcome.OK]
     named = all(it.call.value is not None for it in history.operations if it.call.f == "release")
-    if model != "semaphore" and len(tokens) > 1 and named and all(type(it) is int for it in tokens):
-        checks.append(LeaseCheck() if model == "lease" else LockCheck())
+    if model != "semaphore" and len(tokens) > 1 and all(type(it) is int for it in tokens):
+        checks.append(LeaseCheck() if model == "lease" or not named else LockCheck())
     return checks

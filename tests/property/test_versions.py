@@ -11,7 +11,7 @@ import random
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hypothesis import assume, given
+from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
 from harness.checker import check
@@ -165,6 +165,9 @@ def judged(history: History) -> CheckResult:
 
 
 @given(STYLES, st.integers(0, 10_000))
+@example(Style("key", "store", "new", "expected", "pair", deletes=True, values=3), 1817)
+@example(Style("key", "store", "store", "expected", "pair", deletes=True), 2666)
+@example(Style("key", "store", "store", "expected", "map", deletes=True, values=3), 2730)
 def test_a_correct_store_passes(style: Style, seed: int) -> None:
     history = read(run(style, seed))
     assert judged(history).verdict is Verdict.VALID, judged(history).anomalies[0].sentence

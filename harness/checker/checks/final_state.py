@@ -26,6 +26,7 @@ from harness.checker.models.registry import ANY, MODELS
 from harness.core import findings
 from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict
 
@@ -34,6 +35,9 @@ COUNTING_S = 5.0
 
 READ_BACK = 3
 """A client that reads at least this number of keys after all writes is looking for lost data."""
+
+LOAD_READS = 10
+"""With this number of earlier reads, the last reads may be just the end of the load."""
 
 PAUSE = 10
 """A pause is long if it takes this many times as long as everything before it."""
@@ -76,7 +80,7 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         proven = _asked_everywhere(operations, {*evidence.nodes})
     else:
         operations, proven = _with_final_reads(operations)
-        proven -= _usual_delays(operations)
+        proven -= _usual_delays(operations, timed=evidence.history.timed)
 
     kinds = KINDS - {findings.MISSING}
 
@@ -202,23 +206,24 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     return operations, proven
 
 
-def _usual_delays(operations: Sequence[Operation]) -> set[Value]:
+def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]:
     """The registers whose final reads are not further behind than some earlier read was.
 
-    Such a history may have ended before the nodes had the last writes.
+    Such a history may have ended before the nodes had the last writes. If clients read all the
+    time, their last reads may also be a second behind, or half the duration of a shorter history.
     """
     if any(it.call.f not in READS | WRITES for it in operations):
         return set()
-    stale = [
-        (it, found[it.index])
-        for some in by_key(operations, READS | WRITES).values()
-        for found in [delays(some)]
-        for it in some
-        if it.index in found
-    ]
-    usual = max((delay for it, delay in stale if not it.final), default=-1)
-    late = {it.call.key for it, delay in stale if delay > usual}
-    return {it.call.key for it, _ in stale} - late
+    behind: dict[Value, int] = {}
+    usual = -1
+    for key, some in by_key(operations, READS | WRITES).items():
+        found = delays(some)
+        written = max((it.end or it.start for it in some if it.call.f in WRITES), default=0)
+        usual = max(usual, *(-1 if it.final else found.get(it.index, -1) for it in some))
+        behind[key] = max(found.get(it.index, it.start - written) if it.final else 0 for it in some)
+    if timed and sum(it.call.f in READS and not it.final for it in operations) >= LOAD_READS:
+        usual = max(usual, min(SECOND, (operations[-1].start - operations[0].start) // 2))
+    return {key for key, delay in behind.items() if delay <= usual}
 
 
 def _observes(operation: Operation) -> bool:

@@ -5,7 +5,8 @@ The rules are those that hold for the versions of all known stores:
 - One version has one value.
 - A version is not older than one that was returned before the call.
 - Of the writes that require the same version, only one succeeds.
-- A write fails if the version that it requires was replaced before its call.
+- A write fails if the version that it requires was replaced before its call
+  (:mod:`harness.checker.checks.conditions`).
 
 A deleted object may begin again with its first version. So operations are compared only if there
 was no delete between them. A write of the value that is already there may keep the version.
@@ -16,17 +17,19 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
-from functools import partial
-from itertools import accumulate
 from math import inf
 from typing import NamedTuple
 
+from harness.checker.checks.conditions import ignored_conditions
 from harness.checker.checks.results import anomaly, counted, in_key, of_key, result_of
 from harness.core import findings
 from harness.core.operations import Operation, Outcome, Versions
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
+
+UNCLEAR = "unclear_conditions"
+"""The figure with the number of conditions that could not be compared with the answers."""
 
 _READS = frozenset({"read", "get"})
 _WRITES = frozenset({"write", "put", "cas"})
@@ -52,9 +55,11 @@ class VersionCheck:
         for operation in evidence.history.operations:
             if operation.outcome is not Outcome.FAIL:
                 keys.setdefault(operation.call.key, []).append(operation)
-        found = (item for group in keys.values() for item in _contradictions(group, versions))
+        wrong = [item for group in keys.values() for item in _contradictions(group, versions)]
+        ignored, unclear = ignored_conditions([*keys.values()], versions)
+        figures = {"versions": len(versions), UNCLEAR: unclear}
         scope = f"{counted(len(versions), 'operation')} with a version"
-        return result_of(self.name, found, scope, None, {"versions": len(versions)})
+        return result_of(self.name, iter(wrong or ignored), scope, None, figures)
 
 
 def _contradictions(
@@ -79,8 +84,7 @@ def _contradictions(
             if other.value != one.value:
                 yield _two_values(other, one)
         yield from _old_versions(seen)
-        twice = [*_same_condition(seen, held, times, last, written)]
-        yield from twice or _outdated(period, seen, held, last)
+        yield from _same_condition(seen, held, times, last, written)
 
 
 def _value(operation: Operation) -> Value:
@@ -174,45 +178,6 @@ def _same_condition(
                 f"Processes {one.process} and {two.process} both replaced version {version}"
                 f"{of_key(one.call.key)}, with {show(first.value)} and {show(other.value)}.",
                 [one, two],
-            )
-
-
-def _outdated(
-    period: Sequence[Operation],
-    seen: Sequence[Seen],
-    held: Mapping[int | str, Seen],
-    last: Mapping[Value, float],
-) -> Iterator[Anomaly]:
-    """Finds writes that succeeded although their version had been replaced before the call.
-
-    A version is replaced by a write that begins after all writes of its value. ``held`` and
-    ``last`` are as in :func:`_same_condition`.
-    """
-    writes = [it for it in period if it.call.f in _WRITES]
-    # Of each write and all later ones, the one that ended first.
-    first = [*accumulate(reversed(writes), partial(min, key=lambda it: it.end or 0))][::-1]
-    numbers = {number for it in seen for number in (it.versions.expected, it.versions.found)}
-    # In ZooKeeper, a new object has version 0.
-    counts = any(isinstance(it, int) and it for it in numbers)
-    for one in seen:
-        version, write = one.versions.expected, one.operation
-        if version is not None and version in held and held[version].operation is not write:
-            shown = held[version]
-            since = max(shown.operation.end or 0, last.get(shown.value, 0))
-            wanted = f"version {version}"
-        elif version in (0, "0") and not counts:
-            since, wanted = -inf, "that there was no value"
-        else:
-            continue
-        place = bisect_right(writes, since, key=lambda it: it.start)
-        other = first[place] if place < len(first) else write
-        # A store may accept a write again that changes nothing.
-        if (other.end or 0) < write.start and _value(other) != one.value:
-            yield anomaly(
-                findings.OUTDATED_VERSION_ACCEPTED,
-                f"The {write.words()} by {write.who}{in_key(write.call.key)} required {wanted} and "
-                f"succeeded, although the {other.words()} had been acknowledged before.",
-                [other, write],
             )
 
 

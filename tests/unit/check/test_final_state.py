@@ -124,3 +124,9 @@ def test_nodes_that_differ_at_the_end_are_named(level):
     steps = [change("write", 1, node="n1"), *final(None, None, None)]
     assert "differ" not in judged(level, steps + final(1, 1, 1), nodes=NODES).strength.sentence
     assert "(1 at n3)" in judged(level, steps + final(1, 1), nodes=NODES).strength.sentence
+
+
+def test_the_end_of_a_load_proves_no_loss(level):
+    load, last = [*[read(1, None)] * 10, change("write", 1)], [read(1, None), read(2, None)]
+    assert judged(level, load + last).verdict is Verdict.UNKNOWN
+    assert judged(level, [*load, *[None] * 20, *last]).verdict is Verdict.INVALID

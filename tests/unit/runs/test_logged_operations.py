@@ -106,6 +106,7 @@ def test_other_errors_of_reads_prove_nothing(error, verdict):
         ("error_message", "<nil>", "broken pipe"),
         ("result", 200, 503),
         ("result", True, False),
+        ("result", "OK", "database is locked"),
         ("result", "OK", "READONLY You can't write against a read only replica."),
         ("result", {"Err": None}, {"Err": {}}),
     ],
@@ -224,6 +225,8 @@ def test_writes_need_a_value(verdict):
 
 
 TAGGED = [put("a", etag="ea"), get("a", etag="ea"), put("b", etag="eb")]
+CHAINED = [*TAGGED, put("c", if_match="eb", etag="ec")]
+LEASED = [op("lock", token=5, ttl=1, client=0), op("lock", token=6, ttl=1)]
 COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
 
 
@@ -236,6 +239,18 @@ COUNTED = [op("incr", result=it) for it in (1, 2, 3)]
         ([put("a")], op("setnx", value="b", result=False), op("setnx", value="b", result=True)),
         (COUNTED, op("incr", result=4), op("incr", result=3)),
         ([put(9), op("decr", result=8)], op("decr", result=7), op("decr", result=8)),
+        (CHAINED, put("d", if_match="ec"), put("d", if_match="never")),
+        (CHAINED, op("delete", if_match="ec"), op("delete", if_match="eb")),
+        ([*CHAINED, op("delete")], put("d"), put("d", if_match="ec")),
+        ([put("a"), op("delete", result=0)], get("a"), get()),
+        ([put("a", result=0), op("delete", result=0)], get(), get("a")),
+        ([put(1), op("decr", result=0), op("decr", result="sold out")], get(0), get(1)),
+        ([put("a", key="1.1"), put("b", key="1.10")], get("a", key="1.1"), get("b", key="1.1")),
+        (
+            [op("set", value="a", version=1), op("set", value="b", version=2), get("b", version=2)],
+            op("set", value="c", expected_version=2),
+            op("set", value="c", expected_version=1),
+        ),
         (COUNTED[1:], op("incr", result=4), op("incr", result=1)),
         ([op("incr", result=1)] * 3, get(3), get(2)),
         ([op("SET", value="10"), op("INCRBY", value="5")], get("15"), get("10")),
@@ -278,3 +293,35 @@ def test_events_whose_type_does_not_say_the_outcome(status, word, tmp_path):
     ]
     (tmp_path / "history").write_text(json.dumps(events))
     assert judge(tmp_path / "history", Choices()).record.ending.word == word
+
+
+def test_locks_with_a_time_to_live(verdict):
+    assert verdict(*LEASED) == "unknown"
+    assert verdict(*LEASED, model="lease") == "valid"
+    assert verdict(*LEASED, LEASED[0]) == verdict(*LEASED, LEASED[0], model="lease") == "invalid"
+    assert verdict(*(op("setnx", value=it, ttl=1) for it in "ab")) == "unknown"
+
+
+def test_values_may_name_the_locks(verdict):
+    steps = [op("lock", value="a", client=0), op("lock", value="b", client=1)]
+    more = op("unlock", value="a", client=0), op("lock", value="a", client=1)
+    assert verdict(*steps, model="mutex") == "invalid"
+    assert verdict(*steps, *more, model="mutex") == "unknown"
+
+
+def test_the_value_of_a_read_without_a_result_is_ambiguous(verdict):
+    with pytest.raises(UsageError, match="all reads have an empty result"):
+        verdict(put("a", result="OK"), get(value="a"))
+
+
+def test_conditions_may_count_differently_from_answers(record):
+    """In etcd, the revision of the store is higher than the version of a key."""
+    found = record(*(put(it, expected_version=it, revision=it + 2) for it in range(6)))
+    assert found.ending.word == "valid"
+    assert "may count differently" in found.history.warnings[-1]
+
+
+def test_put_and_get_may_belong_to_a_queue(verdict):
+    steps = put("a"), put("b"), get("a"), get("b"), get()
+    assert [verdict(*steps, model=it) for it in (None, "fifo-queue")] == ["unknown", "valid"]
+    assert verdict(put("a"), get("a"), put("b"), get("b"), get()) == "invalid"
