@@ -25,6 +25,7 @@ from harness.checker.explain.circumstances import (
     named_by,
     role_at,
 )
+from harness.checker.explain.durability import DAMAGE, crashes_of_all
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, Operation, Outcome
@@ -67,7 +68,7 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
             _restart_between_states,
             _acknowledged_early,
         ),
-        *(_elections_while_cut_off, _exits, _expired_lock),
+        *(_elections_while_cut_off, _exits, _counter_in_memory, _expired_lock),
     )
     found = next((words for rule in rules if (words := rule(record, anomaly))), "")
     inside = _unsaved_vote(record) or _first_in_traces(record, anomaly)
@@ -187,6 +188,27 @@ def _exits(record: RunRecord, anomaly: Anomaly) -> str:
     reason = anomaly.steps[-1]
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     return f"The server on {_node(record, anomaly)} exits on its own; {reason}"
+
+
+def _counter_in_memory(record: RunRecord, anomaly: Anomaly) -> str:
+    """Rule: ids or tokens repeat or go back, and each time all servers were down in between."""
+    kinds = (findings.ID_GIVEN_TWICE, findings.TOKEN_GIVEN_TWICE, findings.TOKEN_WENT_BACK)
+    if anomaly.kind not in kinds or any(it.kind in DAMAGE for it in record.faults):
+        return ""
+    crashes = crashes_of_all(record)
+
+    def between(one: Anomaly) -> FaultRecord | None:
+        ends = [it.end or 0 for it in named_by(record, one)] or [0]
+        return next((fault for at, fault in crashes if min(ends) < at < max(ends)), None)
+
+    alike = (it for result in record.results for it in result.anomalies if it.kind in kinds)
+    crash = between(anomaly)
+    if crash is None or not all(map(between, alike)):
+        return ""
+    return (
+        f"In between, {listed(sorted(crash.hit))} crashed ({crash.id}), and no other node took "
+        "over. The servers keep their counter only in memory, or do not sync it to disk."
+    )
 
 
 def _expired_lock(record: RunRecord, anomaly: Anomaly) -> str:

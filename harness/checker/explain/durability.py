@@ -34,7 +34,7 @@ def crashes_that_lost_data(record: RunRecord, accident: float) -> tuple[FaultRec
     last crash is there at the end. Or each crash removed exactly the newest changes before it, and
     the chance that this is a coincidence is at most ``accident``.
     """
-    crashes = _crashes_of_all(record)
+    crashes = crashes_of_all(record)
     if not crashes or any(fault.kind in DAMAGE for fault in record.faults):
         return ()
     times = [until for until, _ in crashes]
@@ -58,7 +58,7 @@ def only_leader(record: RunRecord) -> str | None:
     return min(leaders) if len(leaders) == 1 else None
 
 
-def _crashes_of_all(record: RunRecord) -> list[tuple[float, FaultRecord]]:
+def crashes_of_all(record: RunRecord) -> list[tuple[float, FaultRecord]]:
     """The crashes after which no server was running, each with the time of the first restart.
 
     If only one node was ever leader, its crashes are enough, because no other node took over.

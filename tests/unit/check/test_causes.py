@@ -446,3 +446,11 @@ def test_banks_that_were_only_in_memory():
 
     assert reported(as_bank(keys("write", LATE, EARLY)), lost) == IN_MEMORY
     assert not reported(as_bank(keys("write", EARLY, LATE)), lost)
+
+
+def test_a_counter_of_ids_that_was_only_in_memory():
+    calls = [op(n, 1, Call("generate", "k"), at, at + 5) for n, at in enumerate((100, 200, 50_000))]
+    run = replace(keys("write", LATE, EARLY), history=History(calls), results=())
+    twice = Anomaly("id given twice", "Two clients received the id 1.", (0, 2), 2)
+    assert "counter only in memory" in reported(run, twice)
+    assert not reported(run, replace(twice, operations=(0, 1), culprit=1))
