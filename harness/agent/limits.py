@@ -1,12 +1,13 @@
 """Limits CPU time and memory of servers with cgroups, and their open files with prlimit(2).
 
-Each limit of a node for CPU time or memory has its own cgroup, which is removed together with the
-limit. In cgroup v1, the parent of this cgroup is the cgroup of the container's init process. If the
-node has no such process, the parent is the agent's cgroup. In cgroup v2, the parent is the root
-cgroup, because only the root may have both processes and child groups.
+A server never leaves the cgroup of its container, so the container's own limits and
+``docker pause`` continue to work. When a limit is removed, everything is as before.
 
-If the agent is killed, the cgroups stay behind without processes. Their names contain the name of
-their run, so that a later run can recognize and remove them.
+- In cgroup v1, the server moves into a child of its cgroup, and then back.
+- In cgroup v2, a container's cgroup cannot have a child with a limit. The agent lowers the limit of
+  the container's cgroup, and then restores it.
+- In cgroup v2, a server without a container shares its cgroup with the harness. It moves into a new
+  cgroup beside that one, and then back.
 """
 
 from __future__ import annotations
@@ -14,18 +15,15 @@ from __future__ import annotations
 import errno
 import os
 import resource
-import tempfile
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.agent import linux, machines
+from harness.agent import cgroups, machines
+from harness.agent.cgroups import PREFIX
 from harness.agent.machines import Machine
 
-PREFIX = "quorum-"
-"""The names of all cgroups that the agent creates begin with this."""
 _PERIOD_US = 100_000
 """The kernel's default period for CPU quotas."""
 _MIN_QUOTA_US = 1_000
@@ -34,8 +32,6 @@ _FILES = {
     "memory": ("memory.max", "memory.limit_in_bytes"),
 }
 """Controller → the file with its limit, in cgroup v2 and in v1."""
-_TIMEOUT_S = 5.0
-_POLL_S = 0.01
 _CAP_SYS_RESOURCE = 24
 
 
@@ -45,11 +41,15 @@ class _Limited:
 
     Attributes:
         groups: controller (``cpu`` or ``memory``) → the cgroup with the limit.
+        earlier: controller → how often that cgroup had reached a limit before.
+        created: the cgroups to remove → process ID → the cgroup from which this process came.
         files: process ID → the limits for open files (soft, hard) that the process had before.
     """
 
     machine: Machine
     groups: dict[str, Path] = field(default_factory=dict)
+    earlier: dict[str, int] = field(default_factory=dict)
+    created: dict[Path, dict[int, Path]] = field(default_factory=dict)
     files: dict[int, tuple[int, int]] = field(default_factory=dict)
 
 
@@ -69,8 +69,7 @@ class Limits:
         Args:
             machine: the node.
             cpu: number of processors (0.1 is a tenth of one). None means no limit.
-            memory: how many more bytes the processes may allocate. The memory that they already use
-                does not count, because it stays charged to their old cgroup. None means no limit.
+            memory: how many more bytes the processes may allocate. None means no limit.
             files: whether the processes are prevented from opening more files.
 
         Raises:
@@ -81,9 +80,9 @@ class Limits:
         pids = [process.pid for process in machines.server_processes(machine)]
         if cpu is not None:
             quota = max(_MIN_QUOTA_US, int(cpu * _PERIOD_US))
-            self._create_group(limited, "cpu", quota, pids)
+            self._limit(limited, "cpu", quota, pids)
         if memory is not None:
-            self._create_group(limited, "memory", memory, pids)
+            self._limit(limited, "memory", memory, pids)
         if files:
             for pid in pids:
                 _forbid_new_files(limited, pid)
@@ -99,10 +98,9 @@ class Limits:
         if limited is None:
             return {}
         exhausted = sum(_is_exhausted(pid) for pid in limited.files)
-        throttled = _read_counter(limited.groups.get("cpu"), "cpu.stat", "nr_throttled")
-        memory = limited.groups.get("memory")
-        refused = _read_counter(memory, "memory.failcnt", "")
-        refused += _read_counter(memory, "memory.events", "max")
+        throttled, refused = (
+            max(0, _hits(limited.groups.get(it), it) - limited.earlier.get(it, 0)) for it in _FILES
+        )
         return {"throttled": throttled, "refused": refused, "exhausted": exhausted}
 
     def remove(self, node: str) -> None:
@@ -117,49 +115,69 @@ class Limits:
         for pid, before in limited.files.items():
             with suppress(ProcessLookupError):
                 resource.prlimit(pid, resource.RLIMIT_NOFILE, before)
-        for group in limited.groups.values():
-            remove_group(group)
+        for group, origins in limited.created.items():
+            cgroups.remove_group(group, origins=origins)
 
     def remove_all(self) -> None:
         """Removes the limits of all nodes."""
         for node in list(self._limited):
             self.remove(node)
 
-    def _create_group(
-        self, limited: _Limited, controller: str, limit: int, pids: Sequence[int]
-    ) -> None:
-        """Creates a cgroup, moves the processes into it and limits one resource."""
-        init = limited.machine.init
-        parent = _parent_group(controller, "self" if init is None else init)
-        group = parent / f"{PREFIX}{self._run}-{limited.machine.node}"
-        group.mkdir()
-        limited.groups[controller] = group
+    def _limit(self, limited: _Limited, controller: str, limit: int, pids: Sequence[int]) -> None:
+        """Limits one resource of these processes."""
+        machine, origins = limited.machine, {}
         for pid in pids:
-            with suppress(ProcessLookupError):
-                (group / "cgroup.procs").write_text(str(pid))
+            with suppress(ProcessLookupError, FileNotFoundError):
+                origins[pid] = cgroups.group_of(controller, pid)
+        if not origins:
+            return
+        name = f"{PREFIX}{self._run}-{machine.node}"
+        group = Path(os.path.commonpath(list(origins.values())))
+        if cgroups.is_v2(group) and (machine.external or machine.init is not None):
+            group = _container_group(machine, controller, origins)
+            limited.created[cgroups.remember(group, name, _FILES[controller][0])] = {}
+            if controller == "memory":
+                limit += _memory_in_use(group)
+        else:
+            # The memory that the processes use now stays charged to their old cgroup.
+            parent = cgroups.nearest_parent(group, controller)
+            # In cgroup v2 a process is in only one group, which has all its limits.
+            group = group if group.name == name else parent / name
+            group.mkdir(exist_ok=True)
+            limited.created.setdefault(group, origins)
+            for pid in origins:
+                cgroups.move(pid, group)
+        limited.groups[controller], limited.earlier[controller] = group, _hits(group, controller)
         _set_limit(group, controller, limit)
 
 
-def remove_group(group: Path, limit_s: float = _TIMEOUT_S) -> None:
-    """Moves the processes of a cgroup to its parent group, and removes the cgroup.
-
-    A killed process cannot be moved, and the group cannot be removed before the process has ended.
-    This function waits for that, at most ``limit_s``.
+def _container_group(machine: Machine, controller: str, origins: Mapping[int, Path]) -> Path:
+    """The cgroup of the node's container.
 
     Raises:
-        OSError: the kernel refused, or the group still had processes after the time limit.
+        OSError: this cgroup also contains the agent, so it is not that of a container.
     """
-    deadline = time.monotonic() + limit_s
-    while True:
-        with suppress(ProcessLookupError, FileNotFoundError):
-            for member in (group / "cgroup.procs").read_text().split():
-                (group.parent / "cgroup.procs").write_text(member)
-        try:
-            return group.rmdir()
-        except OSError as error:
-            if error.errno != errno.EBUSY or time.monotonic() > deadline:
-                raise
-        time.sleep(_POLL_S)
+    # Other containers can share the node's network, but they start after the node.
+    first = origins[next(iter(origins))]
+    # An init system in the container moves itself into a child.
+    group = first.parent if first.name == "init.scope" else first
+    if cgroups.group_of(controller, "self").is_relative_to(group):
+        raise PermissionError(f"{machine.node} has no cgroup of its own")
+    return group
+
+
+def _memory_in_use(group: Path) -> int:
+    """The memory of a cgroup (v2), without the cache that the kernel can drop at once."""
+    cache = _read_counter(group, "memory.stat", "inactive_file")
+    dirty = _read_counter(group, "memory.stat", "file_dirty")
+    return _read_counter(group, "memory.current", "") - max(0, cache - dirty)
+
+
+def _hits(group: Path | None, controller: str) -> int:
+    """How often a cgroup has reached its limit."""
+    if controller == "cpu":
+        return _read_counter(group, "cpu.stat", "nr_throttled")
+    return _read_counter(group, "memory.failcnt", "") + _read_counter(group, "memory.events", "max")
 
 
 def why_no_cgroups() -> str | None:
@@ -169,7 +187,8 @@ def why_no_cgroups() -> str | None:
     """
     for controller in _FILES:
         try:
-            group = _parent_group(controller, "self") / f"{PREFIX}probe-{os.getpid()}"
+            parent = cgroups.nearest_parent(cgroups.group_of(controller, "self"), controller)
+            group = parent / f"{PREFIX}probe-{os.getpid()}"
             group.mkdir()
             try:
                 if controller == "cpu":
@@ -194,56 +213,21 @@ def why_no_prlimit() -> str | None:
 
 
 def _set_limit(group: Path, controller: str, limit: int) -> None:
-    v2, v1 = (group / file for file in _FILES[controller])
-    (v2 if v2.exists() else v1).write_text(str(limit))
-
-
-def _parent_group(controller: str, pid: int | str) -> Path:
-    """The existing cgroup in which the agent can create new ones.
-
-    In cgroup v1 it is the cgroup of the process ``pid``, in v2 the root.
-
-    Raises:
-        OSError: the controller does not exist, or the agent may not write to it.
-    """
-    paths = _v1_paths(Path(f"/proc/{pid}/cgroup").read_text())
-    if controller in paths:
-        return _mount_point("cgroup", controller) / paths[controller].lstrip("/")
-    root = _mount_point("cgroup2", "")
-    if controller not in (root / "cgroup.controllers").read_text().split():
-        raise FileNotFoundError(2, f"the kernel has no cgroup controller {controller}", str(root))
-    (root / "cgroup.subtree_control").write_text(f"+{controller}")
-    return root
-
-
-def _v1_paths(text: str) -> dict[str, str]:
-    """Parses /proc/PID/cgroup. Returns controller → path of the process's cgroup, for cgroup v1."""
-    found: dict[str, str] = {}
-    for line in text.splitlines():
-        _, controllers, path = line.split(":", 2)
-        found |= dict.fromkeys(filter(None, controllers.split(",")), path)
-    return found
-
-
-def _mount_point(fstype: str, controller: str) -> Path:
-    """The folder where a cgroup hierarchy is mounted with write access.
-
-    If there is none, this function mounts the hierarchy in a new folder. This is often necessary in
-    containers, where the existing mount is usually read-only.
-    """
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
-        before, _, after = line.partition(" - ")
-        options, (kind, _, superblock) = before.split()[5], after.split()[:3]
-        writable = "rw" in options.split(",") and "rw" in superblock.split(",")
-        if kind == fstype and writable and controller in ("", *superblock.split(",")):
-            return Path(before.split()[4])
-    folder = tempfile.mkdtemp(prefix="quorum-cgroup-")
+    """Sets a limit, unless the group or its parent has a lower one already."""
+    v2, v1 = _FILES[controller]
+    if cgroups.is_v2(group):
+        own, *period = (group / v2).read_text().split()
+        if own == "max" or limit < int(own) * _PERIOD_US // int(
+            period[0] if period else _PERIOD_US
+        ):
+            (group / v2).write_text(f"{limit} {_PERIOD_US}" if period else str(limit))
+        return
     try:
-        linux.mount("quorum", folder, fstype, 0, controller)
-    except OSError:
-        Path(folder).rmdir()
-        raise
-    return Path(folder)
+        (group / v1).write_text(str(limit))
+    except OSError as error:
+        # Version 1 refuses a quota above that of a parent.
+        if controller != "cpu" or error.errno != errno.EINVAL:
+            raise
 
 
 def _open_files(pid: int) -> set[int]:

@@ -1,4 +1,4 @@
-"""Removes the empty cgroups of killed runs. The kernel removes everything else that they leave."""
+"""Removes the cgroups that killed agents left, and thereby their limits."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.agent.limits import PREFIX, remove_group
+from harness.agent.cgroups import PREFIX, remove_group
 from harness.agent.machines import start_time
 
 _ROOT = Path("/sys/fs/cgroup")
@@ -25,15 +25,11 @@ def owner_name() -> str:
 
 def orphaned() -> Iterator[Path]:
     """Finds cgroups whose harness process has ended."""
-    for kind in ("cpu", "memory", ""):
-        for folder, below, _ in os.walk(_ROOT / kind):
-            for name in below:
-                match = _NAME.fullmatch(name)
-                if match and start_time(int(match[1])) != int(match[2]):
-                    yield Path(folder, name)
-            if not kind:
-                # Groups of cgroup v2 are at the top.
-                break
+    for folder, below, _ in os.walk(_ROOT):
+        for name in below:
+            match = _NAME.fullmatch(name)
+            if match and start_time(int(match[1])) != int(match[2]):
+                yield Path(folder, name)
 
 
 def remove_orphaned() -> list[str]:

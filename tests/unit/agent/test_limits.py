@@ -10,13 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.agent.limits import _read_counter, _v1_paths
+from harness.agent.cgroups import v1_paths
+from harness.agent.limits import _read_counter
 from harness.runtime.netns import groups
 
 
 def test_only_paths_of_cgroup_v1_are_read() -> None:
     text = "9:name=systemd:/a\n2:cpu,cpuacct:/docker/x:y\n1:memory:/\n0::/z\n"
-    assert _v1_paths(text) == {
+    assert v1_paths(text) == {
         "name=systemd": "/a",
         "cpu": "/docker/x:y",
         "cpuacct": "/docker/x:y",
