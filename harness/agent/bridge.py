@@ -85,7 +85,7 @@ class Bridge:
 
 def _disable_ipv6() -> None:
     """Disables IPv6 on devices that are created in this network namespace from now on."""
-    # Firewall rules cover only IPv4, so packets to a link-local IPv6 address would bypass them.
+    # Nodes know only each other's IPv4 addresses, so they need no rules for IPv6.
     sysctl = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
     if sysctl.exists():
         sysctl.write_text("1")

@@ -1,15 +1,16 @@
 """The helper process that delays, drops, changes and holds packets, and counts them.
 
-The agent sends requests as JSON. There are three kinds:
+The agent sends requests as JSON. There are four kinds:
 
+- An object maps the addresses of all senders to their names.
 - A list with one object for each receiving node sets the behaviour of all links. The object maps a
-  sender's address to the non-default fields of a :class:`Behaviour`.
+  sender's name to the non-default fields of a :class:`Behaviour`.
 - A list of three items releases packets that a link holds: the index of the receiving node, the
-  address of the sender, and the number of packets. Null as the number means all packets.
+  name of the sender, and the number of packets. Null as the number means all packets.
 - Null changes nothing. It only asks for the counts.
 
 The answer is always a list with one object for each receiving node. The object maps a sender's
-address to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
+name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
 ``corrupted``, ``limited`` by the rate, ``held`` and ``released``. ``waited_ns`` is the total time
 for which the released packets were held.
 """
@@ -29,7 +30,7 @@ from typing import Any
 
 from harness.agent.helper import Action, Timers, serve
 from harness.agent.machines import Behaviour
-from harness.agent.nfqueue import Packet, packets, verdict
+from harness.agent.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.packet_corruption import with_checksum, with_flipped_bit
 
 _RECEIVE = 1 << 17
@@ -76,6 +77,8 @@ class IncomingLinks:
         self._held: defaultdict[str, deque[tuple[int, Action]]] = defaultdict(deque)
         """Sender → its held packets: since when each is held, and the action that forwards it."""
         self.counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        self.senders: Mapping[str, str] = {}
+        """Address → the name of the sender that has it."""
 
     def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
         """Sets how the packets of each sender are treated.
@@ -153,6 +156,9 @@ def answer(nodes: Sequence[IncomingLinks], request: Any) -> list[Mapping[str, Co
     """Handles a request of the agent and returns all counts."""
     now_ns = time.monotonic_ns()
     match request:
+        case dict():
+            for links in nodes:
+                links.senders = request
         case [int(index), str(source), packets]:
             nodes[index].release(source, packets, now_ns)
         case [*wanted]:
@@ -165,15 +171,16 @@ def answer(nodes: Sequence[IncomingLinks], request: Any) -> list[Mapping[str, Co
 class _NodeQueue(IncomingLinks):
     """Receives the packets to one node from the kernel's queue, and forwards or drops them.
 
-    ``queue`` is the file descriptor of that queue. ``raw`` is the file descriptor of a raw socket
-    in the node, which sends the duplicates.
+    ``queue`` is the file descriptor of that queue. ``raw4`` and ``raw6`` are those of raw
+    sockets in the node, which send the duplicates for IPv4 and IPv6.
     """
 
-    def __init__(self, queue: int, raw: int, timers: Timers) -> None:
+    def __init__(self, queue: int, raw4: int, raw6: int, timers: Timers) -> None:
         super().__init__()
-        self._queue, self._raw = socket.socket(fileno=queue), socket.socket(fileno=raw)
-        self._queue.setblocking(False)
-        self._raw.setblocking(False)
+        self._queue = socket.socket(fileno=queue)
+        self._raw4, self._raw6 = socket.socket(fileno=raw4), socket.socket(fileno=raw6)
+        for each in (self._queue, self._raw4, self._raw6):
+            each.setblocking(False)
         self._timers = timers
 
     def receive(self) -> None:
@@ -183,20 +190,22 @@ class _NodeQueue(IncomingLinks):
                 data = self._queue.recv(_RECEIVE)
                 now = time.monotonic_ns()
                 for packet in packets(data):
-                    self._apply(packet, self.decide(packet.source, len(packet.payload), now), now)
+                    self._handle(packet, now)
 
-    def _apply(self, packet: Packet, fate: Fate, now_ns: int) -> None:
+    def _handle(self, packet: Packet, now_ns: int) -> None:
+        source = self.senders.get(packet.source, "")
+        fate = self.decide(source, len(packet.payload), now_ns)
         if fate.delay_ns is None:
             self._send_verdict(verdict(packet, accept=False))
             return
         changed = with_flipped_bit(packet, random.random) if fate.corrupt else None
         message = verdict(packet, accept=True, payload=changed)
         forward = partial(self._send_verdict, message)
-        self._forward_later(packet.source, forward, now_ns, fate.delay_ns)
+        self._forward_later(source, forward, now_ns, fate.delay_ns)
         if fate.copy_delay_ns is not None:
             copy = changed or with_checksum(packet)
-            forward = partial(self._send_copy, copy)
-            self._forward_later(packet.source, forward, now_ns, fate.copy_delay_ns)
+            forward = partial(self._send_copy, packet.family, copy)
+            self._forward_later(source, forward, now_ns, fate.copy_delay_ns)
 
     def _forward_later(self, source: str, forward: Action, now_ns: int, delay_ns: int) -> None:
         if delay_ns:
@@ -210,21 +219,23 @@ class _NodeQueue(IncomingLinks):
         with suppress(OSError):
             self._queue.send(message)
 
-    def _send_copy(self, copy: bytes) -> None:
+    def _send_copy(self, family: int, copy: bytes) -> None:
         # The node sends the copy to itself. It arrives over the loopback device, whose packets the
         # firewall rule does not put into the queue.
+        raw = self._raw6 if family == socket.AF_INET6 else self._raw4
         with suppress(OSError):
-            self._raw.sendto(copy, (socket.inet_ntoa(copy[16:20]), 0))
+            raw.sendto(copy, (addresses(family, copy)[1], 0))
 
 
 def main(descriptors: Sequence[int]) -> None:
     """Runs the helper process until the agent closes the connection.
 
     ``descriptors`` are inherited file descriptors: the socket to the agent, then for each node its
-    packet queue and its raw socket.
+    packet queue and its two raw sockets.
     """
-    agent, *pairs = descriptors
+    agent, *others = descriptors
     timers = Timers()
-    nodes = {it[0]: _NodeQueue(*it, timers) for it in zip(pairs[::2], pairs[1::2], strict=True)}
+    triples = zip(others[::3], others[1::3], others[2::3], strict=True)
+    nodes = {it[0]: _NodeQueue(*it, timers) for it in triples}
     receive = {queue: node.receive for queue, node in nodes.items()}
     serve(agent, partial(answer, tuple(nodes.values())), receive, timers)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection
 from dataclasses import dataclass
+from ipaddress import IPv6Interface
 from pathlib import Path
 
 from harness.agent import linux
@@ -46,7 +47,7 @@ class Machine:
 
     Attributes:
         node: its name.
-        address: its IP address.
+        address: its IPv4 address in the network that all nodes share.
         netns: an open file descriptor of its network namespace.
         home: its home directory, as a path that the agent can open.
         init: the process ID of the container's first process, which keeps the container alive and
@@ -107,17 +108,26 @@ def server_processes(machine: Machine) -> list[Process]:
     return sorted(found, key=lambda process: (process.started, process.pid))
 
 
-def listening_ports(machine: Machine) -> list[int]:
-    """The TCP ports on which processes in the node's network namespace listen (proc(5)).
+def listening_ports(machine: Machine | None = None) -> list[int]:
+    """The TCP ports on which processes listen in a node, or else in this namespace (proc(5)).
 
     IPv6 sockets are included, because servers in Go and Java accept IPv4 connections on them.
     """
     tables = [Path("/proc/thread-self/net", name) for name in ("tcp", "tcp6")]
-    with linux.in_netns(machine.netns):
+    with linux.in_netns(machine.netns if machine else None):
         lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
     rows = (line.split() for line in lines)
     listening = "0A"
     return sorted({int(row[1].rpartition(":")[2], 16) for row in rows if row[3] == listening})
+
+
+def ipv6_addresses(machine: Machine) -> list[IPv6Interface]:
+    """The node's current IPv6 addresses, including link-local ones but not the loopback address."""
+    table = Path("/proc/thread-self/net/if_inet6")
+    with linux.in_netns(machine.netns):
+        rows = [line.split() for line in table.read_text().splitlines()] if table.exists() else []
+    found = (IPv6Interface((int(row[0], 16), int(row[2], 16))) for row in rows)
+    return sorted(it for it in found if not it.ip.is_loopback)
 
 
 def remove_content(folder: Path, keep: Collection[str] = ()) -> int:

@@ -23,7 +23,11 @@ _BIND, _COPY_PACKET = 1, 2
 _FAIL_OPEN, _GSO = 1, 4
 _PACKET_HEADER, _VERDICT_HEADER, _PAYLOAD, _INFO = 1, 2, 10, 14
 _CHECKSUM_NOT_READY = 1
-_IPV4_HEADER_BYTES = 20
+_SOURCE: dict[int, tuple[int, int]] = {socket.AF_INET: (12, 4), socket.AF_INET6: (8, 16)}
+"""Address family → the offset and the length of the sender's address in the IP header.
+
+The receiver's address follows it, and is the last field of the header.
+"""
 _DROP, _ACCEPT = 0, 1
 _COPIED_BYTES = 0xFFFF
 """How many bytes of each packet the kernel sends to the agent at most.
@@ -63,6 +67,15 @@ def nfnetlink_header(family: int, queue: int) -> bytes:
     return _NFNETLINK_HEADER.pack(family, 0, queue)
 
 
+def addresses(family: int, payload: bytes) -> tuple[str, str]:
+    """The addresses of a packet's sender and receiver. They are empty if it has no IP header."""
+    at, size = _SOURCE.get(family, (0, 0))
+    if not size or len(payload) < at + 2 * size:
+        return "", ""
+    source, to = payload[at : at + size], payload[at + size : at + 2 * size]
+    return socket.inet_ntop(family, source), socket.inet_ntop(family, to)
+
+
 def packets(datagram: bytes) -> Iterator[Packet]:
     """Decodes the packets in a datagram from the kernel."""
     for message in decode(datagram):
@@ -74,7 +87,7 @@ def packets(datagram: bytes) -> Iterator[Packet]:
         if len(header) < 4:
             continue
         (number,) = struct.unpack_from(">I", header)
-        source = socket.inet_ntoa(payload[12:16]) if len(payload) >= _IPV4_HEADER_BYTES else ""
+        source, _ = addresses(body[0], payload)
         (info,) = struct.unpack(">I", found.get(_INFO, bytes(4))[:4].rjust(4, b"\0"))
         yield Packet(number, body[0], source, payload, bool(info & _CHECKSUM_NOT_READY))
 

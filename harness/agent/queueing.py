@@ -19,6 +19,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import asdict
+from pathlib import Path
 from typing import TypeAlias
 
 from harness.agent import linux, nfqueue, rules
@@ -31,6 +32,7 @@ Counts: TypeAlias = dict[Link, Counter[str]]
 
 :mod:`harness.agent.delayer` lists all of these counts.
 """
+_IPV6 = Path("/proc/net/if_inet6")
 
 
 def why_unavailable() -> str | None:
@@ -42,15 +44,15 @@ def why_unavailable() -> str | None:
         rules.pick(rules.SHAPE)
         with linux.in_temporary_netns():
             nfqueue.Queue().close()
-            _raw_socket().close()
+            _raw_socket(socket.AF_INET).close()
     except (ToolFailed, OSError) as error:
         return str(error)
     return None
 
 
-def _raw_socket() -> socket.socket:
+def _raw_socket(family: int) -> socket.socket:
     """A socket that sends packets together with their IP headers."""
-    return socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+    return socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_RAW)
 
 
 class Shaper:
@@ -60,9 +62,9 @@ class Shaper:
     gets a behaviour for the first time. They stay until the agent and the nodes end.
     """
 
-    def __init__(self, nodes: Sequence[Machine]) -> None:
+    def __init__(self, nodes: Sequence[Machine], senders: rules.Senders) -> None:
         self._machines = {machine.node: machine for machine in nodes}
-        self._addresses = {machine.node: machine.address for machine in nodes}
+        self._senders = senders
         self._rules: rules.Rules | None = None
         self._helper: Helper | None = None
         self._links: Mapping[Link, Behaviour] = {}
@@ -76,19 +78,21 @@ class Shaper:
         if not links and self._rules is None:
             return
         if self._rules is None:
-            tool, _ = rules.pick(rules.SHAPE)
-            self._rules = rules.Rules(tool, rules.SHAPE, self._machines.values(), self._addresses)
+            tool, _ = rules.pick(rules.SHAPE, ipv6=rules.uses_ipv6(self._senders))
+            self._rules = rules.Rules(tool, rules.SHAPE, self._machines.values(), self._senders)
         self._links = dict(links)
         wanted: dict[str, dict[str, object]] = {node: {} for node in self._machines}
         for (source, to), behaviour in links.items():
             fields = {name: value for name, value in asdict(behaviour).items() if value}
-            wanted[to][self._addresses[source]] = fields
+            wanted[to][source] = fields
+        names = {address: node for node, own in self._senders.items() for address in own}
         # The helper must know the behaviours before the rules send packets to it.
         try:
-            self._ask(list(wanted.values()))
+            self._ask(names)
         except ToolFailed:
             # The helper had died. This starts another one.
-            self._ask(list(wanted.values()))
+            self._ask(names)
+        self._ask(list(wanted.values()))
         self._rules.set(dict.fromkeys(links, "queue"))
 
     def release(self, link: Link, packets: int | None) -> None:
@@ -101,7 +105,7 @@ class Shaper:
         """
         if self._helper is not None:
             index = list(self._machines).index(link[1])
-            self._ask([index, self._addresses[link[0]], packets])
+            self._ask([index, link[0], packets])
 
     def counts(self) -> Counts:
         """How many packets of each link were delayed, lost and so on until now.
@@ -129,11 +133,10 @@ class Shaper:
         except ToolFailed:
             self._end()
             raise
-        names = {address: node for node, address in self._addresses.items()}
         self._counts = {
-            (names[address], node): Counter(counts)
+            (source, node): Counter(counts)
             for node, sources in zip(self._machines, answer, strict=True)
-            for address, counts in sources.items()
+            for source, counts in sources.items()
         }
 
     def _end(self) -> None:
@@ -159,12 +162,12 @@ class Shaper:
         if self._rules is not None:
             self._rules.reattach(machine)
 
-    def move(self, node: str, address: str) -> None:
-        """Updates the firewall rules and the helper after the address of a node has changed."""
-        self._addresses[node] = address
+    def move(self, senders: rules.Senders) -> None:
+        """Updates the helper and the firewall rules after addresses have changed."""
+        self._senders = senders
         if self._rules is not None:
-            self._rules.move(node, address)
             self.shape(self._links)
+            self._rules.move(senders)
 
     def remove(self) -> None:
         """Removes the firewall rules. This is only necessary in containers that continue to run."""
@@ -172,12 +175,15 @@ class Shaper:
             self._rules.remove()
 
     def _start(self) -> Helper:
-        """Starts a helper that has a packet queue and a raw socket in every node."""
+        """Starts a helper that has a packet queue and raw sockets in every node."""
+        # A kernel without IPv6 has no sockets for it, and no packets that need one.
+        families = socket.AF_INET, socket.AF_INET6 if _IPV6.exists() else socket.AF_INET
         with ExitStack() as stack:
             sockets: list[int] = []
             for machine in self._machines.values():
                 with linux.in_netns(machine.netns):
-                    queue, raw = nfqueue.Queue(), stack.enter_context(_raw_socket())
+                    queue = nfqueue.Queue()
+                    raws = [stack.enter_context(_raw_socket(it)) for it in families]
                 stack.callback(queue.close)
-                sockets += [queue.socket.fileno(), raw.fileno()]
+                sockets += [queue.socket.fileno(), *(it.fileno() for it in raws)]
             return Helper("delayer", "delays packets", sockets)

@@ -2,7 +2,8 @@
 
 The rules are written with nftables or iptables. Both can drop packets, reject them, and put them
 into a queue. Every change replaces all rules of a node in one transaction. The packet counters are
-stored outside these rules, so a change does not reset them.
+stored outside these rules, so a change does not reset them. IPv6 has its own rules, which exist
+only if a sender has an IPv6 address.
 
 The rules of a node stay when its server ends, and disappear with the node's network namespace. So
 they have to be removed only from containers that the harness did not start.
@@ -14,6 +15,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import product
 from typing import TypeAlias
 
 from harness.agent import linux, tools
@@ -26,8 +28,16 @@ CUT, SHAPE = "cut", "shape"
 Packets pass the rules for shaping first. So if a link is cut while a packet waits in the queue, the
 packet is dropped afterwards.
 """
+Senders: TypeAlias = Mapping[str, Sequence[str]]
+"""The name of each possible sender → all its addresses."""
 QUEUE = 7411
 """The number of the packet queue. It is the same in every node's network namespace."""
+
+_NEIGHBOUR_DISCOVERY = (135, 136)
+"""The ICMPv6 types that do for IPv6 what ARP does for IPv4. They always pass, as ARP does.
+
+Otherwise a cut in one direction would also stop the other direction.
+"""
 
 
 class Nft:
@@ -38,11 +48,19 @@ class Nft:
     _actions: Mapping[str, Sequence[str]] = {
         "drop": ("counter name c{} drop",),
         "reject": (
-            "ip protocol tcp counter name c{} reject with tcp reset",
+            "{tcp} counter name c{} reject with tcp reset",
             "counter name c{} drop",
         ),
         "queue": (f'iifname != "lo" queue num {QUEUE} bypass',),
     }
+
+    def __init__(self, version: int = 4) -> None:
+        self.version = version
+        self._family = "ip" if version == 4 else "ip6"
+
+    def for_ipv6(self) -> Nft:
+        """Returns the same tool for IPv6."""
+        return Nft(6)
 
     def build(self, purpose: str, senders: int) -> str:
         """Returns the text that creates the table.
@@ -52,25 +70,27 @@ class Nft:
         counters = "".join(f"  counter c{index} {{ }}\n" for index in range(senders))
         priority = -150 if purpose == SHAPE else -10
         chain = f"  chain input {{ type filter hook input priority {priority}; }}\n"
-        return f"table ip quorum_{purpose} {{\n{counters}{chain}}}\n"
+        return f"table {self._family} quorum_{purpose} {{\n{counters}{chain}}}\n"
 
     def replace(self, purpose: str, verdicts: Iterable[tuple[int, str, str]]) -> str:
         """Returns the text that replaces the rules. ``nft`` applies it as one transaction."""
-        chain = f"ip quorum_{purpose} input"
-        rules = [
-            f"add rule {chain} ip saddr {{ {address} }} {action.format(index)}\n"
+        chain = f"{self._family} quorum_{purpose} input"
+        tcp = "ip protocol tcp" if self.version == 4 else "meta l4proto tcp"
+        rules = [f"icmpv6 type {it} accept" for it in _NEIGHBOUR_DISCOVERY if self.version == 6]
+        rules += [
+            f"{self._family} saddr {{ {address} }} {action.format(index, tcp=tcp)}"
             for index, address, verdict in verdicts
             for action in self._actions[verdict]
         ]
-        return f"flush chain {chain}\n{''.join(rules)}"
+        return f"flush chain {chain}\n" + "".join(f"add rule {chain} {it}\n" for it in rules)
 
     def remove(self, purpose: str, senders: int) -> str:  # noqa: ARG002
         """Returns the text that deletes the table with everything in it."""
-        return f"delete table ip quorum_{purpose}\n"
+        return f"delete table {self._family} quorum_{purpose}\n"
 
     def list_command(self, purpose: str) -> Sequence[str]:
         """Returns the command that prints the table's counters as JSON."""
-        return ("nft", "-j", "list", "counters", "table", "ip", f"quorum_{purpose}")
+        return ("nft", "-j", "list", "counters", "table", self._family, f"quorum_{purpose}")
 
     def parse_counts(self, printed: str) -> list[tuple[int, int]]:
         """Parses the printed counters. Returns (index of the sender, number of packets) pairs.
@@ -97,6 +117,11 @@ class Iptables:
     def __init__(self, command: str) -> None:
         self.name = command
         self.load_command: Sequence[str] = (f"{command}-restore", "-w", "--noflush")
+        self.version = 6 if command.startswith("ip6") else 4
+
+    def for_ipv6(self) -> Iptables:
+        """Returns the same tool for IPv6."""
+        return Iptables(self.name.replace("iptables", "ip6tables"))
 
     def build(self, purpose: str, senders: int) -> str:
         """Returns the text that creates the chains.
@@ -113,7 +138,9 @@ class Iptables:
 
         The chains that count packets are not replaced, so they keep their counters.
         """
-        rules = [
+        passing = _NEIGHBOUR_DISCOVERY if self.version == 6 else ()
+        rules = [f"-A QUORUM -p ipv6-icmp --icmpv6-type {it} -j RETURN\n" for it in passing]
+        rules += [
             f"-A QUORUM -s {address} {action.format(index)}\n"
             for index, address, verdict in verdicts
             for action in self._actions[verdict]
@@ -144,6 +171,7 @@ Tool: TypeAlias = Nft | Iptables
 """A firewall tool. It writes rules as text, but does not run commands.
 
 - ``name``: the name of the tool.
+- ``version``: the version of IP for which it writes rules. ``for_ipv6()`` is the tool for IPv6.
 - ``load_command``: the command that applies the text from the next three methods.
 - ``build(purpose, senders)``: creates empty tables or chains, and a counter for each sender.
 - ``replace(purpose, verdicts)``: replaces all rules. Each rule is a tuple (index of the sender,
@@ -157,12 +185,13 @@ Tool: TypeAlias = Nft | Iptables
 TOOLS: Sequence[Tool] = (Nft(), *map(Iptables, ("iptables-legacy", "iptables-nft", "iptables")))
 
 
-def pick(purpose: str, wanted: str = "auto") -> tuple[Tool, str]:
+def pick(purpose: str, wanted: str = "auto", *, ipv6: bool = False) -> tuple[Tool, str]:
     """Finds the first tool that works here, by trying each in a temporary network namespace.
 
     Args:
         purpose: :data:`CUT` or :data:`SHAPE`.
         wanted: ``nft``, ``iptables`` or ``auto`` (any).
+        ipv6: whether the tool must also work for IPv6.
 
     Returns:
         The tool, and the reasons why the tools that were tried before it do not work.
@@ -175,6 +204,8 @@ def pick(purpose: str, wanted: str = "auto") -> tuple[Tool, str]:
         if wanted in ("auto", tool.name.partition("-")[0]):
             try:
                 _try(tool, purpose)
+                if ipv6:
+                    _try(tool.for_ipv6(), purpose)
             except (ToolFailed, OSError) as error:
                 reasons[str(error)] = None
             else:
@@ -183,75 +214,98 @@ def pick(purpose: str, wanted: str = "auto") -> tuple[Tool, str]:
 
 
 def _try(tool: Tool, purpose: str) -> None:
-    sender = (0, "192.0.2.1", "queue" if purpose == SHAPE else "reject")
+    address = "192.0.2.1" if tool.version == 4 else "2001:db8::1"
+    sender = (0, address, "queue" if purpose == SHAPE else "reject")
     with linux.in_temporary_netns():
         tools.run(Command(tool.load_command, tool.build(purpose, 1)))
         tools.run(Command(tool.load_command, tool.replace(purpose, [sender])))
         tools.run(Command(tool.list_command(purpose)))
 
 
+def uses_ipv6(senders: Senders) -> bool:
+    """Whether a sender has an IPv6 address."""
+    return any(_of_version(6, addresses) for addresses in senders.values())
+
+
+def _of_version(version: int, addresses: Sequence[str]) -> str:
+    """The addresses of one version of IP, separated by commas."""
+    return ",".join(it for it in addresses if (":" in it) == (version == 6))
+
+
 class Rules:
     """The firewall rules of all nodes for one purpose (:data:`CUT` or :data:`SHAPE`)."""
 
     def __init__(
-        self, tool: Tool, purpose: str, nodes: Iterable[Machine], senders: Mapping[str, str]
+        self, tool: Tool, purpose: str, nodes: Iterable[Machine], senders: Senders
     ) -> None:
         """Creates the tables or chains in each node, without any rule yet.
-
-        ``senders`` maps the name of each possible sender to its addresses, separated by commas.
 
         Raises:
             ToolFailed: the tool failed.
         """
-        self._tool, self._purpose = tool, purpose
-        self._machines, self._senders = {it.node: it for it in nodes}, dict(senders)
+        self._tools, self._purpose = [tool], purpose
+        self._machines, self._senders = {it.node: it for it in nodes}, senders
         self._verdicts: Mapping[Link, str] = {}
         self._earlier_counts: Counter[Link] = Counter()
         """The counts from network namespaces that no longer exist."""
-        self._load(dict.fromkeys(nodes, tool.build(purpose, len(senders))))
+        self._build([tool], self._machines.values())
 
     def set(self, verdicts: Mapping[Link, str]) -> None:
         """Applies a verdict to the packets of each given link. Packets on all other links pass."""
         self._verdicts = verdicts
-        texts = {}
-        for node, machine in self._machines.items():
+        if len(self._tools) == 1 and uses_ipv6(self._senders):
+            added = self._tools[0].for_ipv6()
+            self._build([added], self._machines.values())
+            self._tools.append(added)
+        commands = []
+        for tool, machine in product(self._tools, self._machines.values()):
             chosen = [
-                (index, addresses, verdicts[sender, node])
-                for index, (sender, addresses) in enumerate(self._senders.items())
-                if (sender, node) in verdicts
+                (index, addresses, verdicts[sender, machine.node])
+                for index, sender in enumerate(self._senders)
+                if (sender, machine.node) in verdicts
+                and (addresses := _of_version(tool.version, self._senders[sender]))
             ]
-            texts[machine] = self._tool.replace(self._purpose, chosen)
-        self._load(texts)
+            text = tool.replace(self._purpose, chosen)
+            commands.append(Command(tool.load_command, text, machine.netns))
+        tools.run_all(commands)
 
     def counts(self) -> Counter[Link]:
         """The number of packets dropped or rejected on each link since this object was created."""
-        command, senders = self._tool.list_command(self._purpose), list(self._senders)
-        printed = tools.run_all(Command(command, netns=it.netns) for it in self._machines.values())
+        senders, tables = list(self._senders), list(product(self._tools, self._machines.values()))
+        printed = tools.run_all(
+            Command(tool.list_command(self._purpose), netns=it.netns) for tool, it in tables
+        )
         counts = Counter(self._earlier_counts)
-        for node, text in zip(self._machines, printed, strict=True):
-            for index, packets in self._tool.parse_counts(text):
-                counts[senders[index], node] += packets
+        for (tool, machine), text in zip(tables, printed, strict=True):
+            for index, packets in tool.parse_counts(text):
+                counts[senders[index], machine.node] += packets
         return counts
 
     def reattach(self, machine: Machine) -> None:
-        """Applies the rules in a restarted container, which has a new network namespace."""
+        """Creates the tables or chains in a restarted container, which has a new namespace.
+
+        They are empty until the next call of :meth:`set` or :meth:`move`.
+        """
         for link, packets in self.counts().items():
             if link[1] == machine.node:
                 self._earlier_counts[link] = packets
         self._machines[machine.node] = machine
-        self._load({machine: self._tool.build(self._purpose, len(self._senders))})
-        self.set(self._verdicts)
+        self._build(self._tools, [machine])
 
-    def move(self, sender: str, addresses: str) -> None:
-        """Updates the rules after the addresses of a sender have changed."""
-        self._senders[sender] = addresses
+    def move(self, senders: Senders) -> None:
+        """Writes the rules again with new addresses. The senders and their order stay the same."""
+        self._senders = senders
         self.set(self._verdicts)
 
     def remove(self) -> None:
         """Removes the rules. This is only necessary in containers that continue to run."""
-        text = self._tool.remove(self._purpose, len(self._senders))
-        self._load(dict.fromkeys(self._machines.values(), text))
+        tools.run_all(
+            Command(tool.load_command, tool.remove(self._purpose, len(self._senders)), it.netns)
+            for tool, it in product(self._tools, self._machines.values())
+        )
 
-    def _load(self, texts: Mapping[Machine, str]) -> None:
-        commands = (Command(self._tool.load_command, text, it.netns) for it, text in texts.items())
-        tools.run_all(commands)
+    def _build(self, chosen: Iterable[Tool], machines: Iterable[Machine]) -> None:
+        tools.run_all(
+            Command(tool.load_command, tool.build(self._purpose, len(self._senders)), it.netns)
+            for tool, it in product(chosen, machines)
+        )

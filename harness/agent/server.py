@@ -15,8 +15,18 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from harness.agent import PROTOCOL, abilities, disks, limits, linux, machines, processes, rules
+from harness.agent import (
+    PROTOCOL,
+    abilities,
+    disks,
+    limits,
+    linux,
+    machines,
+    processes,
+    rules,
+)
 from harness.agent.bridge import BRIDGE_ADDRESS, MAX_NODES, Bridge, address
+from harness.agent.cgroups import PREFIX
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.probes import Probes
 from harness.agent.queueing import Shaper
@@ -50,8 +60,10 @@ class Agent:
         self._bridge = bridge
         self._channel = channel
         self._machines: dict[str, Machine] = {}
-        self._other_addresses: dict[str, list[str]] = {}
-        """Node → its addresses in further networks that it shares with other nodes."""
+        self._addresses: dict[str, list[str]] = {}
+        """Node, or the name for all clients → the addresses that the harness has reported."""
+        self._senders: rules.Senders = {}
+        """The addresses that the firewall rules contain."""
         self._probes = Probes()
         self._links: tuple[rules.Rules, Shaper] | None = None
         """The firewall, and what shapes the links."""
@@ -123,7 +135,7 @@ class Agent:
             try:
                 self._limits.remove_all()
             except Exception as error:
-                log(f"left behind: cgroups named {limits.PREFIX}… ({error})")
+                log(f"left behind: cgroups named {PREFIX}… ({error})")
         for machine in own:
             # This ends the container, even if the harness is dead and cannot remove it.
             if machine.init is not None:
@@ -184,45 +196,54 @@ class Agent:
         machine = Machine(node, address, linux.open_netns(server), Path("/"), external=True)
         before = self._machines.get(node)
         if before is not None:
-            for number, other in enumerate(self._machines.values(), start=1):
-                if other.node != node and other.address == address:
-                    # The other node is down, and will get a new address when it starts. Until then
-                    # it has an address that is never used (RFC 5737).
-                    self._move(other.node, [f"192.0.2.{number}"])
+            # A node that had one of these addresses is down. It gets others when it starts.
+            for own in self._addresses.values():
+                own[:] = [it for it in own if it not in (address, *besides)]
             for controls in self._links or ():
                 controls.reattach(machine)
             self._probes.close(node)
-        self._add(machine)
-        self._other_addresses[node] = besides
+        self._add(machine, besides)
         if before is not None:
-            self._move(node, [address, *besides])
+            self._follow_addresses(always=True)
             os.close(before.netns)
 
-    def _move(self, node: str, addresses: list[str]) -> None:
-        """Updates the firewall rules after the addresses of a node have changed."""
-        if self._links is not None:
-            firewall, shaper = self._links
-            firewall.move(node, ",".join(addresses))
-            shaper.move(node, addresses[0])
-
-    def _add(self, machine: Machine) -> None:
+    def _add(self, machine: Machine, besides: Sequence[str] = ()) -> None:
         self._machines[machine.node] = machine
+        self._addresses[machine.node] = [machine.address, *besides]
         self._probes.open(machine)
 
     # -- links -----------------------------------------------------------------------------------
 
+    def _current_senders(self) -> rules.Senders:
+        """All addresses of each sender. Those of IPv6 are read from the nodes."""
+        senders = {name: list(own) for name, own in self._addresses.items()}
+        for node, machine in self._machines.items():
+            found = machines.ipv6_addresses(machine)
+            senders[node] += [socket.inet_ntop(socket.AF_INET6, it.packed) for it in found]
+        return senders
+
+    def _follow_addresses(self, *, always: bool = False) -> None:
+        """Writes the firewall rules again if addresses have changed.
+
+        A node gets its link-local IPv6 address a moment after its start.
+        """
+        senders = self._current_senders()
+        if always or senders != self._senders:
+            for controls in self._links or ():
+                controls.move(senders)
+            self._senders = senders
+
     def _do_firewall(self, how: str, clients: str = "") -> Answer:
         if self._links is not None:
             raise Refused("the firewall exists already")
+        self._addresses[CLIENTS] = clients.split(",") if clients else []
         nodes = list(self._machines.values())
-        senders = {
-            machine.node: ",".join([machine.address, *self._other_addresses.get(machine.node, ())])
-            for machine in nodes
-        }
-        tool, others = rules.pick(rules.CUT, how)
-        senders |= {CLIENTS: clients} if clients else {}
-        self._links = rules.Rules(tool, rules.CUT, nodes, senders), Shaper(nodes)
-        return {"why": f"{tool.name} in each node" + (f" ({others})" if others else "")}
+        senders = self._senders = self._current_senders()
+        ipv6 = rules.uses_ipv6(senders)
+        tool, others = rules.pick(rules.CUT, how, ipv6=ipv6)
+        self._links = rules.Rules(tool, rules.CUT, nodes, senders), Shaper(nodes, senders)
+        why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
+        return {"why": why + (f" ({others})" if others else "")}
 
     def _link_controls(self) -> tuple[rules.Rules, Shaper]:
         if self._links is None:
@@ -231,6 +252,7 @@ class Agent:
 
     def _do_cut(self, links: list[Link], rejected: Sequence[Link] = ()) -> None:
         firewall, _ = self._link_controls()
+        self._follow_addresses()
         verdicts = {self._link(*pair): "reject" for pair in rejected}
         firewall.set(verdicts | {self._link(*pair): "drop" for pair in links})
 
@@ -240,6 +262,7 @@ class Agent:
 
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
         _, shaper = self._link_controls()
+        self._follow_addresses()
         shaper.shape({self._link(source, to): Behaviour(**how) for source, to, how in links})
 
     def _do_let_go(self, link: Link, packets: int | None) -> None:
