@@ -9,6 +9,7 @@ These are the main changes:
   names that contain the project's name, which is different for every run.
 - Every node gets a fixed address. Otherwise nodes could swap their addresses when they restart.
 - Containers, networks and volumes get the run's label. The cleanup finds them by this label.
+- Logs go to the engine, where the harness can read them, and not to the user's log server.
 """
 
 from __future__ import annotations
@@ -18,19 +19,21 @@ import json
 import re
 import shutil
 import sys
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any, TypeAlias
 
+from harness.agent.copies import with_moved_addresses
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets
+from harness.runtime.docker.compose_nodes import choose
 from harness.runtime.programs import run
 
 File: TypeAlias = dict[str, Any]
 """A Compose file with all variables and references resolved (https://compose-spec.io)."""
 
+_BRIDGE_NAME = "com.docker.network.bridge.name"
 _READ_S = 30.0
 _START_S = 900.0
 """The time limit of a command. It is long, because images may have to be pulled and built."""
@@ -85,10 +88,7 @@ def read(path: str) -> File:
 
 
 def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
-    """Chooses the services that become the cluster's nodes.
-
-    Without ``wanted``, these are the largest group of services that share an image. A database or a
-    proxy beside the cluster usually has another image.
+    """The services that become the cluster's nodes: ``wanted``, or else those that look like them.
 
     Raises:
         UsageError: there is no such service, or it cannot be a node.
@@ -97,32 +97,68 @@ def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
     for name in wanted:
         if name not in services:
             raise unknown("service", name, services)
-    groups = defaultdict(list)
-    for name, service in services.items():
-        groups[json.dumps(service.get("image") or service.get("build"))].append(name)
-    largest = max(groups.values(), key=len, default=[])
-    chosen = tuple(wanted or (largest if len(largest) > 1 else services))
+    chosen = tuple(wanted) or choose(services).nodes
     for name in chosen:
         mode = str(services[name].get("network_mode", ""))
         if mode and mode != "bridge":
-            raise UsageError(f"service {name} has no network of its own (network_mode: {mode})")
+            raise UsageError(
+                f"service {name} has no network of its own (network_mode: {mode}): choose other "
+                "nodes with --nodes"
+            )
         if _replicas(services[name]) != 1:
-            raise UsageError(f"service {name} has several containers: make each one a service")
+            raise UsageError(
+                f"service {name} has several containers: make each one a service, or choose other "
+                "nodes with --nodes"
+            )
     return chosen
 
 
+def fixed_subnets(file: File) -> list[str]:
+    """The subnets that the file sets for its own bridge networks."""
+    networks = (it or {} for it in (file.get("networks") or {}).values())
+    return [
+        pool["subnet"]
+        for network in networks
+        if _is_bridge(network) and not _is_external(network)
+        for pool in (network.get("ipam") or {}).get("config") or ()
+        if pool.get("subnet")
+    ]
+
+
+def with_moved_subnets(file: File, moves: Mapping[str, str]) -> File:
+    """A copy of the file in which all addresses of the old subnets are those of the new ones."""
+    moved: File = json.loads(with_moved_addresses(json.dumps(file, ensure_ascii=False), moves))
+    return moved
+
+
+def published_ports(file: File) -> dict[int, tuple[str, int]]:
+    """Maps each TCP port that the file publishes on the host to a service and its port."""
+    return {
+        outside: (name, inside)
+        for name, service in file["services"].items()
+        for entry in service.get("ports") or ()
+        for outside, inside in _port_pairs(entry)
+    }
+
+
 def for_run(
-    file: File, chosen: Sequence[str], labels: Mapping[str, str], free: Iterator[str], publish: bool
+    file: File,
+    chosen: Sequence[str],
+    labels: Mapping[str, str],
+    free: Iterator[str],
+    publish: bool,
+    used_ports: Collection[int] = (),
 ) -> File:
     """Adapts a Compose file for one run, as described at the top of this module.
 
     ``free`` are subnets that are not in use. With ``publish``, each port of a node is published at
-    a free port of this host's loopback interface.
+    a free port of this host's loopback interface. Other services do not publish ``used_ports``.
     """
     services: File = {}
     for name, service in file["services"].items():
         changed = services[name] = dict(service)
         changed["labels"] = _all_labels(service.get("labels"), labels)
+        changed["logging"] = {"driver": "json-file"}
         if "build" in changed:
             # The name that Compose would choose, but the same for every run.
             changed.setdefault("image", f"{file['name']}-{name}")
@@ -130,6 +166,12 @@ def for_run(
             ports = sorted({_container_port(port) for port in changed.pop("ports", [])})
             if publish:
                 changed["ports"] = [f"127.0.0.1::{port}" for port in ports]
+        elif "ports" in changed:
+            changed["ports"] = [
+                entry
+                for entry in changed["ports"]
+                if not any(outside in used_ports for outside, _ in _port_pairs(entry))
+            ]
     networks = dict(file.get("networks") or {})
     if any(_joins_default(service) for service in services.values()):
         networks.setdefault("default", None)
@@ -218,6 +260,21 @@ def _container_port(port: Any) -> int:
     return int(str(port).partition("/")[0].rpartition(":")[2].partition("-")[0])
 
 
+def _port_pairs(entry: Any) -> list[tuple[int, int]]:
+    """The fixed TCP ports in an entry of ``ports``, as (host's port, container's port)."""
+    if isinstance(entry, Mapping):
+        entry = f"{entry.get('published') or ''}:{entry['target']}/{entry.get('protocol') or 'tcp'}"
+    found = re.fullmatch(r"(?:.*:)?(\d+)(?:-\d+)?:(\d+)(?:-(\d+))?(?:/tcp)?", str(entry))
+    if found is None:
+        return []
+    outside, first, last = int(found[1]), int(found[2]), int(found[3] or found[2])
+    return list(enumerate(range(first, last + 1), start=outside))
+
+
+def _is_bridge(network: Mapping[str, Any]) -> bool:
+    return network.get("driver") in (None, "bridge")
+
+
 def _all_labels(given: Any, labels: Mapping[str, str]) -> dict[str, str]:
     """Adds the run's ``labels`` to those that the file sets, which are a list or a mapping.
 
@@ -257,6 +314,8 @@ def _network(
     if _is_external(network):
         return network
     changed = _without_name(network, labels)
+    if options := changed.get("driver_opts"):
+        changed["driver_opts"] = {key: it for key, it in options.items() if key != _BRIDGE_NAME}
     members = []
     for service in services.values():
         if _joins_default(service):
@@ -269,12 +328,15 @@ def _network(
                 settings["aliases"] = [*settings.get("aliases", ()), service["container_name"]]
             service["networks"] = joined
             members.append((service, settings))
-    has_own_addresses = changed.get("ipam") or changed.get("driver") not in (None, "bridge")
+    has_own_addresses = changed.get("ipam") or not _is_bridge(changed)
     if has_own_addresses or any(_replicas(service) != 1 for service, _ in members):
         return changed
-    subnet = next(free)
-    changed["ipam"] = {"config": [{"subnet": subnet}]}
-    addresses = subnets.addresses(subnet, map(str, range(len(members)))).values()
-    for (_, settings), address in zip(members, addresses, strict=True):
-        settings["ipv4_address"] = address
+    pools = {"ipv4_address": next(free)}
+    if changed.get("enable_ipv6"):
+        pools["ipv6_address"] = subnets.for_ipv6(pools["ipv4_address"])
+    changed["ipam"] = {"config": [{"subnet": subnet} for subnet in pools.values()]}
+    for key, subnet in pools.items():
+        addresses = subnets.addresses(subnet, map(str, range(len(members)))).values()
+        for (_, settings), address in zip(members, addresses, strict=True):
+            settings[key] = address
     return changed

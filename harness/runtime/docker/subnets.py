@@ -1,4 +1,4 @@
-"""Chooses a subnet for a cluster: a private /24 that is not in use on this host."""
+"""Chooses a subnet for a cluster: a private one that is not in use on this host."""
 
 from __future__ import annotations
 
@@ -7,9 +7,14 @@ import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from harness.core.errors import EnvironmentFailure
+
 ROUTES = Path("/proc/net/route")
 POOLS = (ipaddress.ip_network("10.213.0.0/16"), ipaddress.ip_network("172.29.0.0/16"))
 """The ranges of candidates: private (RFC 1918), and outside of Docker's default address pools."""
+
+_SPARE_POOLS = {4: ipaddress.ip_network("10.192.0.0/11"), 6: ipaddress.ip_network("fd72::/16")}
+"""Version of IP → the range of subnets that replace those of the user."""
 
 MAX_NODES = 200
 _FIRST_NODE = 11
@@ -28,6 +33,42 @@ def candidates(run_id: str, taken: Iterable[str]) -> Iterator[str]:
     for subnet in all_subnets[first:] + all_subnets[:first]:
         if not any(subnet.version == other.version and subnet.overlaps(other) for other in used):
             yield str(subnet)
+
+
+def moves(run_id: str, wanted: Iterable[str], taken: Iterable[str]) -> dict[str, str]:
+    """Maps each ``wanted`` subnet that overlaps a ``taken`` one to a free subnet of its size.
+
+    Raises:
+        EnvironmentFailure: no subnet of this size is free.
+    """
+    used = [ipaddress.ip_network(it, strict=False) for it in taken]
+    subnets = {it: ipaddress.ip_network(it, strict=False) for it in wanted}
+    colliding = {text: it for text, it in subnets.items() if any(map(it.overlaps, used))}
+    used += subnets.values()
+    found = {}
+    for text, subnet in colliding.items():
+        pool = _SPARE_POOLS[subnet.version]
+        count = pool.num_addresses // subnet.num_addresses
+        first = zlib.crc32(run_id.encode())
+        starts = (
+            pool[(first + it) % count * subnet.num_addresses] for it in range(min(count, 999))
+        )
+        others = (ipaddress.ip_network((start, subnet.prefixlen)) for start in starts)
+        free = next((it for it in others if not any(map(it.overlaps, used))), None)
+        if free is None:
+            raise EnvironmentFailure(
+                f"subnet {text} is in use, and no other of its size is free: use a smaller subnet, "
+                "or remove the network that has it"
+            )
+        used.append(free)
+        found[text] = str(free)
+    return found
+
+
+def for_ipv6(subnet: str) -> str:
+    """A private IPv6 subnet that belongs to this IPv4 subnet."""
+    _, second, third, _ = ipaddress.ip_network(subnet).network_address.packed
+    return f"fd71:6872:{second:x}:{third:x}::/64"
 
 
 def gateway(subnet: str) -> str:

@@ -1,0 +1,114 @@
+"""Copies the user's folders, so that the containers of a run never write into the originals.
+
+The agent does this, because the files often belong to users that exist only in containers.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import stat
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+MAX_BYTES = 1 << 30
+MAX_FILES = 100_000
+"""A folder with more bytes or more files is too large for a copy."""
+_MAX_TEXT_BYTES = 1 << 20
+_IPV4 = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d|\.\d)")
+_IPV6 = re.compile(r"(?<![0-9a-f])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}", re.IGNORECASE)
+
+
+def with_moved_addresses(text: str, moves: Mapping[str, str]) -> str:
+    """Replaces the IP addresses in a text. ``moves`` maps old subnets to new ones of that size."""
+
+    def moved(match: re.Match[str]) -> str:
+        with suppress(ValueError):
+            address = ip_address(match[0])
+            for old, new in moves.items():
+                if address in (subnet := ip_network(old, strict=False)):
+                    return str(ip_network(new)[int(address) - int(subnet.network_address)])
+        return match[0]
+
+    return _IPV6.sub(moved, _IPV4.sub(moved, text)) if moves else text
+
+
+def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bool) -> str:
+    """Copies a folder or a file with its owners and permissions, and returns what it did.
+
+    Args:
+        source: the original. None if it does not exist.
+        moves: old and new subnets. Their addresses are replaced in small text files.
+        written: whether a container may write to it. If not, it is copied only if addresses in it
+            have to be replaced.
+
+    Returns:
+        ``copied``, ``missing`` or ``too large`` if ``to`` takes the place of the original. In the
+        last two cases it is empty. ``kept`` if the original can be used.
+    """
+    to.parent.mkdir(parents=True, exist_ok=True)
+    if source is None:
+        to.mkdir(exist_ok=True)
+        return "missing"
+    entries, size = [], 0
+    for path, status in _walk(source):
+        entries.append((path, status))
+        size += status.st_size
+        if size > MAX_BYTES or len(entries) > MAX_FILES:
+            if not written:
+                return "kept"
+            to.mkdir(exist_ok=True) if source.is_dir() else to.touch()
+            _copy_attributes(entries[0][1], to)
+            return "too large"
+    if not written and not any(_moved_text(*it, moves) for it in entries):
+        return "kept"
+    for path, status in entries:
+        # The user's own containers may be running, and may remove files.
+        with suppress(FileNotFoundError):
+            _copy_entry(path, status, to / path.relative_to(source), moves)
+    return "copied"
+
+
+def _walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:
+    """A path and everything in it, each folder before its content. Links are not followed."""
+    waiting = [path]
+    while waiting:
+        with suppress(FileNotFoundError):
+            status = (path := waiting.pop()).lstat()
+            yield path, status
+            if stat.S_ISDIR(status.st_mode):
+                waiting += path.iterdir()
+
+
+def _moved_text(path: Path, status: os.stat_result, moves: Mapping[str, str]) -> bytes:
+    """The content of a small text file with replaced addresses. Empty if nothing changes."""
+    if moves and stat.S_ISREG(status.st_mode) and status.st_size <= _MAX_TEXT_BYTES:
+        with suppress(UnicodeDecodeError, FileNotFoundError):
+            text = path.read_bytes().decode()
+            if "\0" not in text and (changed := with_moved_addresses(text, moves)) != text:
+                return changed.encode()
+    return b""
+
+
+def _copy_entry(path: Path, status: os.stat_result, to: Path, moves: Mapping[str, str]) -> None:
+    if stat.S_ISDIR(status.st_mode):
+        to.mkdir(exist_ok=True)
+    elif stat.S_ISLNK(status.st_mode):
+        to.symlink_to(path.readlink())
+    elif not stat.S_ISREG(status.st_mode):
+        return  # A socket or a pipe belongs to a running server.
+    elif changed := _moved_text(path, status, moves):
+        to.write_bytes(changed)
+    else:
+        shutil.copyfile(path, to)
+    _copy_attributes(status, to)
+
+
+def _copy_attributes(status: os.stat_result, to: Path) -> None:
+    os.chown(to, status.st_uid, status.st_gid, follow_symlinks=False)
+    if not stat.S_ISLNK(status.st_mode):
+        to.chmod(stat.S_IMODE(status.st_mode))
+        os.utime(to, ns=(status.st_atime_ns, status.st_mtime_ns))

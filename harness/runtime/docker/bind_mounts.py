@@ -1,0 +1,150 @@
+"""Replaces the bind mounts of a Compose file by copies, so that the originals never change.
+
+The copies are in a volume of the run, and are removed with it. They have the same paths there as
+the originals have on the host. So services that share a folder, or a part of it, share its copy.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from harness.agent.copies import MAX_BYTES, MAX_FILES
+from harness.runtime.docker.compose import File
+from harness.runtime.transport import Agent
+
+COPIES = "/copies"
+"""The folder in which the agent sees the volume with the copies."""
+_COPY_S = 600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A folder or a file of this host that containers mount."""
+
+    path: Path
+    exists: bool
+    written: bool
+    """Whether a container may write to it."""
+    seen_at: str
+    """The path at which the agent sees it."""
+
+
+def sources(file: File, folder: Path) -> list[Source]:
+    """Everything that the services mount, except devices, sockets and the kernel's folders.
+
+    A folder comes before its content. ``folder`` is that of the Compose file.
+    """
+    written: dict[Path, bool] = {}
+    for _, _, path, writable in _mounts(file, folder):
+        written[path] = written.get(path, False) or writable
+    paths = sorted(it for it in written if not _belongs_to_system(it))
+    return [
+        Source(path, _mode(path) is not None, written[path], f"/originals/{number}")
+        for number, path in enumerate(paths)
+    ]
+
+
+async def copy(agent: Agent, found: list[Source], moves: Mapping[str, str]) -> dict[Path, str]:
+    """Lets the agent make the copies. Returns what it did with each source that is replaced.
+
+    ``moves`` maps subnets to the new ones whose addresses the copies must contain.
+    """
+    done: dict[Path, str] = {}
+    for source in found:
+        if any(done.get(it) in ("copied", "missing") for it in source.path.parents):
+            done[source.path] = "part"
+        elif source.written or moves or not source.exists:
+            answer = await agent.request(
+                "copy",
+                _COPY_S,
+                source=source.seen_at if source.exists else None,
+                to=f"{COPIES}/{_relative(source.path)}",
+                moves=moves,
+                written=source.written,
+            )
+            if answer["done"] != "kept":
+                done[source.path] = answer["done"]
+    return done
+
+
+def use_copies(file: File, folder: Path, done: Mapping[Path, str], volume: str) -> None:
+    """Changes ``file`` so that it mounts the copies. ``volume`` is their path on the host."""
+    for holder, key, path, _ in list(_mounts(file, folder)):
+        # Version 1 of Compose prints a dollar sign in a path in a form that it would expand.
+        if path in done or "$" in str(path):
+            used = (f"{volume}/{_relative(path)}" if path in done else str(path)).replace("$", "$$")
+            short = isinstance(key, int)
+            holder[key] = f"{used}:{holder[key].partition(':')[2]}" if short else used
+
+
+def describe(done: Mapping[Path, str], folder: Path) -> str:
+    """One line that says what the run uses instead of the user's folders."""
+    texts = {
+        "copied": "copies of {}",
+        "missing": "empty folders for {} (not there)",
+        "too large": f"empty folders for {{}} (more than {MAX_BYTES >> 30} GiB or {MAX_FILES:,} "
+        "files; mount with :ro what is only read)",
+    }
+    parts = []
+    for how, text in texts.items():
+        paths = [path for path, it in done.items() if it == how]
+        names = [f"./{it.relative_to(folder)}" if folder in it.parents else str(it) for it in paths]
+        if names:
+            parts.append(text.format(" ".join(names)))
+    return f"your bind mounts are not changed: the run uses {'; '.join(parts)}"
+
+
+def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bool]]:
+    """Finds the bind mounts of a file.
+
+    Yields the list or mapping that holds each of them, its index or key there, its path on the
+    host, and whether it is writable.
+    """
+
+    def resolved(source: str) -> Path:
+        return Path(os.path.realpath(folder / Path(source.replace("$$", "$")).expanduser()))
+
+    for service in file["services"].values():
+        entries = service.get("volumes") or []
+        for index, entry in enumerate(entries):
+            if isinstance(entry, Mapping):
+                if entry.get("type") == "bind":
+                    yield entry, "source", resolved(entry["source"]), not entry.get("read_only")
+            elif ":" in entry and entry.startswith(("/", ".", "~")):
+                source, _, *options = entry.split(":")
+                yield entries, index, resolved(source), "ro" not in ",".join(options).split(",")
+    for volume in (file.get("volumes") or {}).values():
+        options = (volume or {}).get("driver_opts") or {}
+        if {"bind", "rbind"} & {*str(options.get("o")).split(",")} and "device" in options:
+            yield options, "device", resolved(options["device"]), True
+
+
+def _relative(path: Path) -> str:
+    return path.relative_to(path.anchor).as_posix()
+
+
+def _mode(path: Path) -> int | None:
+    """The file type and permissions of a path. None if it does not exist."""
+    try:
+        return path.stat().st_mode
+    except PermissionError:
+        return stat.S_IFDIR  # The engine can read it.
+    except OSError:
+        return None
+
+
+def _belongs_to_system(path: Path) -> bool:
+    """Whether a path is an interface to the system, which a copy could not replace."""
+    mode = _mode(path)
+    special = mode is not None and not (stat.S_ISDIR(mode) or stat.S_ISREG(mode))
+    kernel = any(map(path.is_relative_to, ("/proc", "/sys", "/dev")))
+    return (
+        special
+        or (kernel and Path("/dev/shm") not in path.parents)
+        or str(path) in ("/run", "/var/run", "/run/docker.sock", "/var/run/docker.sock")
+    )

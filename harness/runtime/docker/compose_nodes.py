@@ -1,0 +1,141 @@
+"""Chooses the services of a Compose file that are the nodes of the cluster.
+
+Nodes usually share an image. But so do the services that found the cluster, generate load, or watch
+the nodes. Such a service is left out only if the file shows a reason.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+Services: TypeAlias = Mapping[str, Mapping[str, Any]]
+
+_TASKS = {
+    "it prepares the cluster": "init initializer setup bootstrap configure migrate migration",
+    "it is a client": "load loadgen generator bench benchmark workload client cli tester",
+    "it is a Sentinel": "sentinel",
+    "it monitors the cluster": "exporter",
+}
+"""A reason → the words that show it in the name of a service, or in a subcommand."""
+_CLIENT_PROGRAM = re.compile(r".*[-_](cli|benchmark)|mongosh?|mongo|psql|pgbench|etcdctl|cqlsh")
+_LEADER_NAMES = frozenset({"primary", "master", "leader", "seed"})
+_WRAPPER = re.compile(r"(ba|da|a)?sh|env|exec|tini|python[\d.]*|node|java|ruby|.*entrypoint.*")
+"""Programs that only start the program which the next word names."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The nodes, and the reasons for this choice as text."""
+
+    nodes: tuple[str, ...]
+    why: str
+
+
+def choose(services: Services) -> Choice:
+    """Chooses the largest group of servers that share an image, or all servers if none do."""
+    groups = defaultdict(list)
+    for name, service in services.items():
+        groups[json.dumps(service.get("image") or service.get("build"))].append(name)
+    reasons = {name: _task(name, services) for name in services}
+    if all(reasons.values()):
+        reasons = dict.fromkeys(services, "")
+    for names in groups.values():
+        reasons |= _other_programs([it for it in names if not reasons[it]], services)
+    servers = [[it for it in names if not reasons[it]] for names in groups.values()]
+    largest = max(servers, key=len, default=[])
+    if len(largest) > 1:
+        image = services[largest[0]].get("image")
+        nodes, why = largest, f"they share the image {image}" if image else "they share a build"
+    else:
+        nodes, why = [it for it in services if not reasons[it]], "no servers share an image"
+    others = [f"not {it} ({reasons[it] or 'another image'})" for it in services if it not in nodes]
+    return Choice(tuple(nodes), "; ".join([why, *others]))
+
+
+def _task(name: str, services: Services) -> str:
+    """Why a service is no server of the cluster, judging by its own settings. May be empty."""
+    service = services[name]
+    active = {*os.environ.get("COMPOSE_PROFILES", "").split(",")}
+    if service.get("profiles") and active.isdisjoint(["*", *service["profiles"]]):
+        return "its profile is not active"
+    for other in services.values():
+        needed = other.get("depends_on")
+        condition = needed.get(name, {}).get("condition") if isinstance(needed, Mapping) else None
+        if condition == "service_completed_successfully":
+            return "another service waits for its end"
+    program, *subcommand = _program(service) or ("",)
+    words = {*_words_in(name), *subcommand}
+    if program.endswith("-sentinel") or "--sentinel" in _last_command(service):
+        words.add("sentinel")
+    # A word that all services with this image have is a part of the system's name.
+    image = service.get("image")
+    similar = [it for it in services if services[it].get("image") == image and it != name]
+    if similar and "sentinel" not in words:
+        words -= set.intersection(*(_words_in(it) for it in similar))
+    for reason, telling in _TASKS.items():
+        if words & {*telling.split()}:
+            return reason
+    return "it is a client" if _CLIENT_PROGRAM.fullmatch(program) else ""
+
+
+def _other_programs(names: list[str], services: Services) -> dict[str, str]:
+    """The services that run another program than most services with their image, with the reason.
+
+    The first node often has a command of its own. It is recognized by its name, or because the
+    others depend on it.
+    """
+    programs = {name: _program(services[name]) for name in names}
+    usual, count = (Counter(programs.values()).most_common(1) or [((), 0)])[0]
+    most = [name for name in names if programs[name] == usual]
+    if count < 2 or 2 * count <= len(names):
+        return {}
+    found = {}
+    for name in names:
+        service = services[name]
+        is_first = _LEADER_NAMES & _words_in(name) or any(
+            name in (services[it].get("depends_on") or ()) for it in most
+        )
+        similar = any(_words_in(name) == _words_in(it) for it in most)
+        starts_usual = usual and {*usual} <= {*re.split(r"[\s/'\";&|]", _script(service))}
+        if not (name in most or is_first or similar or starts_usual):
+            found[name] = "it runs another program"
+    return found
+
+
+def _words_in(name: str) -> set[str]:
+    """The words of a name, without numbers and single letters."""
+    return set(re.findall(r"[a-z]{2,}", name.lower()))
+
+
+def _script(service: Mapping[str, Any]) -> str:
+    """A service's entry point and command, as one text."""
+    parts = (service.get("entrypoint") or (), service.get("command") or ())
+    return " ".join(it if isinstance(it, str) else " ".join(map(str, it)) for it in parts)
+
+
+def _last_command(service: Mapping[str, Any]) -> list[str]:
+    """The words of a service's command. If it is a shell script, those of its last command."""
+    text = _script(service).replace("\\\n", " ")
+    commands = re.split(r"(?<!>)[;&\n]", text) if re.search(r"sh -\w*c", text) else [text]
+    found = [words for it in commands if (words := re.findall(r"[^\s'\"]+", it))]
+    return found[-1] if found else []
+
+
+def _program(service: Mapping[str, Any]) -> tuple[str, ...]:
+    """The program that a service runs, and its subcommand. Empty for the image's own program."""
+    words = _last_command(service)
+    if words and words[0].startswith("-"):
+        return ()
+    names = (it.rpartition("/")[2] for it in words)
+    for at, name in enumerate(names):
+        if not (_WRAPPER.fullmatch(name) or name.startswith("-") or "=" in name):
+            following = words[at + 1 : at + 2]
+            is_subcommand = following and re.fullmatch(r"[a-z]{3,}", following[0])
+            return (name, *following) if is_subcommand else (name,)
+    return ()
