@@ -53,6 +53,13 @@ def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> No
     )
 
 
+def new_socket(family: int, kind: int, protocol: int) -> int:
+    """socket(2) with exactly these arguments. Returns the file descriptor."""
+    descriptor: int = _libc.socket(family, kind | os.O_CLOEXEC, protocol)
+    _check("socket", min(descriptor, 0))
+    return descriptor
+
+
 def in_mount_namespace(pid: int | None, act: Callable[[], None]) -> None:
     """Calls ``act`` in the mount namespace of a process. None means the current namespace.
 

@@ -17,6 +17,7 @@ REQUEST = 1
 ACK = 4
 EXCLUSIVE = 0x200
 CREATE = 0x400
+APPEND = 0x800
 NESTED = 0x8000
 """Marks an attribute whose payload consists of attributes."""
 

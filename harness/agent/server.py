@@ -18,6 +18,7 @@ from typing import Any, TypeAlias
 from harness.agent import (
     PROTOCOL,
     abilities,
+    copies,
     disks,
     limits,
     linux,
@@ -27,6 +28,7 @@ from harness.agent import (
 )
 from harness.agent.bridge import BRIDGE_ADDRESS, MAX_NODES, Bridge, address
 from harness.agent.cgroups import PREFIX
+from harness.agent.client_network import ClientNetwork
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.probes import Probes
 from harness.agent.queueing import Shaper
@@ -67,6 +69,7 @@ class Agent:
         self._probes = Probes()
         self._links: tuple[rules.Rules, Shaper] | None = None
         """The firewall, and what shapes the links."""
+        self._clients: ClientNetwork | None = None
         self._disks: disks.Disks | None = None
         self._limits: limits.Limits | None = None
 
@@ -288,6 +291,24 @@ class Agent:
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as created:
             socket.send_fds(self._channel, [b"%d" % number], [created.fileno()])
 
+    # -- clients ---------------------------------------------------------------------------------
+
+    def _do_clients(self, channel: int | str, token: str = "", init: int | None = None) -> None:
+        if self._clients is not None or (init is None and self._bridge is None):
+            raise Refused("the clients' network can be prepared once, and never on the host")
+        if isinstance(channel, int):
+            requests = socket.socket(fileno=channel)
+        else:
+            requests = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+            requests.connect(f"\0{channel}")
+            requests.send(token.encode())
+        self._clients = ClientNetwork(None if init is None else linux.open_netns(init), requests)
+
+    def _do_names(self, names: dict[str, list[str]]) -> None:
+        if self._clients is None:
+            raise Refused("there is no network for clients yet: send the request 'clients' first")
+        self._clients.set_names(names)
+
     # -- servers ---------------------------------------------------------------------------------
 
     def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
@@ -327,6 +348,10 @@ class Agent:
         new = path.with_suffix(".new")
         new.write_text(json.dumps(skew) + "\n")
         new.replace(path)
+
+    def _do_copy(self, source: str | None, to: str, moves: dict[str, str], written: bool) -> Answer:
+        original = Path(source) if source else None
+        return {"done": copies.copy(original, Path(to), moves, written=written)}
 
     # -- disks -----------------------------------------------------------------------------------
 

@@ -23,7 +23,9 @@ GROUPS = {
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
     ),
     "Faults": ("intensity", "firewall"),
-    "Clients and load": ("concurrency", "rate", "burst", "operation_timeout_s", "seed"),
+    "Clients and load": (
+        *("concurrency", "rate", "burst", "operation_timeout_s", "host_network", "seed"),
+    ),
     "Verdict": (
         *("promise", "keep_going", "recovery_timeout_s"),
         *("min_operations", "min_ok_during", "min_ok_after"),

@@ -463,6 +463,15 @@ class Cluster(Protocol):
         """
 
 
+def client_loop(cluster: Cluster) -> asyncio.AbstractEventLoop | None:
+    """The event loop that runs in the cluster's network. None if clients use the host's network.
+
+    The threads and processes that this loop starts are in the cluster's network, too.
+    """
+    network = getattr(cluster, "client_network", None)
+    return None if network is None else network.loop
+
+
 class Runtime(Protocol):
     """A way to run nodes, such as Docker containers, network namespaces or a simulation."""
 
@@ -489,6 +498,17 @@ class Runtime(Protocol):
 
     def clean(self) -> Sequence[str]:
         """Removes what :meth:`leftovers` describes, and returns the descriptions."""
+
+
+@runtime_checkable
+class HasImages(Protocol):
+    """A :class:`Runtime` that keeps images between runs."""
+
+    def old_images(self) -> Sequence[str]:
+        """Describes the images that only other versions of the harness use."""
+
+    def remove_old_images(self) -> Sequence[str]:
+        """Removes these images unless they are in use. Describes those that it removed."""
 
 
 def last_lines(cluster: Cluster, node: str, count: int = 5) -> list[str]:

@@ -162,6 +162,11 @@ class RunSpec:
     firewall: str = _field(
         "auto", "--firewall", "The program that drops packets.", choices=("auto", "nft", "iptables")
     )
+    host_network: bool = _field(
+        False,
+        "--host-network",
+        "Run clients in this host's network, where they reach nodes only at node.address().",
+    )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(
         0, "--seed", "Decides every random choice. Default: a new one.", least=0, always=True

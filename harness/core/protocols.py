@@ -50,6 +50,7 @@ class TargetOptions:
         name, client, server: describe the user's own system. ``client`` is a class or a command,
             ``server`` is a command.
         workload: the name of the workload.
+        host_network: whether the user's clients stay in the host's network.
     """
 
     bugs: tuple[str, ...] = ()
@@ -60,6 +61,7 @@ class TargetOptions:
     client: type | str = ""
     server: str = ""
     workload: str = ""
+    host_network: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +259,14 @@ class ChecksClient(Protocol):
 
 
 @runtime_checkable
+class HasDrivers(Protocol):
+    """A target whose clients open their connections themselves, usually through a driver."""
+
+    in_cluster_network: bool
+    """Should the clients live in the cluster's network, instead of the host's?"""
+
+
+@runtime_checkable
 class HasFunctions(Protocol):
     """A target that lists the functions that clients can call.
 
@@ -327,6 +337,14 @@ class AcceptsExternalContainers(Protocol):
             UsageError: there is no such file, service or container.
             EnvironmentFailure: no program here can read the Compose file.
         """
+
+
+@runtime_checkable
+class ExplainsNodes(Protocol):
+    """A runtime that explains the last result of :meth:`AcceptsExternalContainers.nodes_of`."""
+
+    why_nodes: str
+    """The reasons for the choice. Empty if the user chose the nodes."""
 
 
 # -- workloads ----------------------------------------------------------------------------------

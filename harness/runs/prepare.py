@@ -20,6 +20,7 @@ from harness.core.faults import FaultStep
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import (
     AcceptsExternalContainers,
+    ExplainsNodes,
     ExternalContainers,
     HasFunctions,
     HasTrace,
@@ -76,7 +77,10 @@ def prepare(spec: RunSpec) -> PreparedRun:
     check_runtime(picked.runtime, nemeses, target, spec.nemeses)
     notes = [f"runtime {picked.why}"]
     if external:
-        notes.append(f"nodes {' '.join(spec.names)} (choose others with --nodes)")
+        why = picked.runtime.why_nodes if isinstance(picked.runtime, ExplainsNodes) else ""
+        notes.append(
+            f"nodes {' '.join(spec.names)}{why and ': '}{why} (choose others with --nodes)"
+        )
     plan = Plan(
         spec=spec,
         runtime=picked.runtime.name,

@@ -43,6 +43,7 @@ def make_target(spec: RunSpec) -> Target:
         client=plugins.client(spec.client),
         server=spec.server or spec.maelstrom,
         workload=spec.workload,
+        host_network=spec.host_network,
     )
     made: Target = kind(options)
     if spec.compose or spec.containers:

@@ -33,6 +33,7 @@ from harness.core.cluster import (
     ServerSpec,
 )
 from harness.core.errors import EnvironmentFailure
+from harness.runtime.client_network import ClientNetwork
 from harness.runtime.disks import Disks
 from harness.runtime.transport import ANSWER_S, Agent
 
@@ -208,8 +209,8 @@ async def prepare_network(
 ) -> Network:
     """Sets up the firewall, and returns the object that controls the nodes' network.
 
-    ``clients`` is the address from which clients connect. ``say`` receives a line that names the
-    firewall.
+    ``clients`` are the addresses from which clients connect, separated by commas. ``say`` receives
+    a line that names the firewall.
 
     Raises:
         EnvironmentFailure: the firewall cannot be used here.
@@ -376,6 +377,7 @@ class AgentCluster:
     nodes: tuple[str, ...] = field(init=False)
     clocks: ClockControl = field(init=False)
     disks: DiskControl = field(init=False)
+    client_network: ClientNetwork | None = field(default=None, kw_only=True)
 
     def __post_init__(self) -> None:
         self.nodes = self.request.nodes

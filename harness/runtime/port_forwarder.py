@@ -2,19 +2,26 @@
 
 A forwarded port accepts connections only while a server listens on the node's port. Otherwise this
 host refuses them, as the node would, so the client knows that nothing was sent.
+
+The port has the same number in the clients' network, so its address works in every thread.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
+from functools import partial
+from itertools import chain
 from typing import TypeAlias
 
 from harness.agent import tcp_proxy
 from harness.core.errors import EnvironmentFailure
+from harness.runtime.client_network import ClientNetwork
 from harness.runtime.transport import Agent
 
 LOOPBACK = "127.0.0.1"
@@ -24,6 +31,9 @@ CONNECT_S = 30.0
 Connect: TypeAlias = Callable[[str, int, float], Awaitable[tcp_proxy.Streams]]
 """Opens a connection to (node, port) within a number of seconds."""
 
+_connections: set[asyncio.Task[None] | None] = set()
+"""The tasks that relay connections. The event loop keeps only weak references to them."""
+
 
 class PortForwarder:
     """Forwards ports of nodes. A port is forwarded after :meth:`address` was called for it."""
@@ -31,9 +41,13 @@ class PortForwarder:
     def __init__(self, agent: Agent) -> None:
         self._agent = agent
         self._lock = threading.Lock()
-        self._sockets: dict[tuple[str, int], socket.socket] = {}
-        self._servers: dict[tuple[str, int], asyncio.Server] = {}
-        self._connections: set[asyncio.Task[None] | None] = set()
+        self._sockets: dict[tuple[str, int], list[socket.socket]] = {}
+        """(node, port) → a socket on this host, and perhaps one in the clients' network."""
+        self._numbers: dict[tuple[str, int], int] = {}
+        self._servers: dict[tuple[str, int], list[asyncio.Server]] = {}
+        self._clients: ClientNetwork | None = None
+        self._on_host = ThreadPoolExecutor(1, "port forwarder")
+        """A thread that creates sockets of this host for callers in the clients' network."""
         self._updating = asyncio.Lock()
         self._connect: Connect | None = None
 
@@ -42,13 +56,30 @@ class PortForwarder:
         with self._lock:
             if (node, port) not in self._sockets:
                 # A socket that is bound but does not listen reserves the port and refuses clients.
-                self._sockets[node, port] = _bind(0)
-            return LOOPBACK, int(self._sockets[node, port].getsockname()[1])
+                self._sockets[node, port] = self._on_host.submit(self._reserve, 0).result()
+                self._numbers[node, port] = self._sockets[node, port][0].getsockname()[1]
+            return LOOPBACK, self._numbers[node, port]
+
+    def _reserve(self, number: int) -> list[socket.socket]:
+        """Binds a port of this host and of the clients' network. 0 means any free port."""
+        while True:
+            on_host = bind(socket.socket(), number)
+            if self._clients is None:
+                return [on_host]
+            try:
+                return [on_host, bind(self._clients.new_socket(), on_host.getsockname()[1])]
+            except OSError as error:
+                on_host.close()
+                if number or error.errno != errno.EADDRINUSE:
+                    raise
 
     @asynccontextmanager
-    async def running(self, connect: Connect) -> AsyncIterator[None]:
+    async def running(
+        self, connect: Connect, clients: ClientNetwork | None = None
+    ) -> AsyncIterator[None]:
         """Forwards connections while the block runs."""
-        self._connect = connect
+        self._connect, self._clients = connect, clients
+        self._on_host.submit(int)  # starts the thread here, in the host's network
         polling = asyncio.create_task(self._poll(), name="port forwarder")
         try:
             yield
@@ -56,10 +87,11 @@ class PortForwarder:
             polling.cancel()
             with suppress(asyncio.CancelledError, EnvironmentFailure):
                 await polling
-            for server in self._servers.values():
-                await _stop(server)
-            for bound in self._sockets.values():
+            for server in chain(*self._servers.values()):
+                await stop_server(server)
+            for bound in chain(*self._sockets.values()):
                 bound.close()
+            self._on_host.shutdown()
 
     async def _poll(self) -> None:
         while True:
@@ -80,30 +112,42 @@ class PortForwarder:
                     await self._close(key)
 
     async def _open(self, key: tuple[str, int], connect: Connect) -> None:
-        async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            # The event loop keeps only weak references to tasks, so a connection that waits for
-            # the node after its client has left could be garbage-collected.
-            task = asyncio.current_task()
-            self._connections.add(task)
-            try:
-                with suppress(asyncio.CancelledError):  # the cluster ends
-                    await _forward((reader, writer), connect, *key)
-            finally:
-                writer.close()
-                self._connections.discard(task)
-
-        self._servers[key] = await asyncio.start_server(accept, sock=self._sockets[key])
+        servers = self._servers[key] = []
+        for bound in self._sockets[key]:
+            servers.append(await forward(bound, partial(connect, *key, CONNECT_S)))
 
     async def _close(self, key: tuple[str, int]) -> None:
-        number = self._sockets[key].getsockname()[1]
-        await _stop(self._servers[key])
+        for server in self._servers[key]:
+            await stop_server(server)
         del self._servers[key]
         with self._lock:
-            self._sockets[key].close()
-            self._sockets[key] = _bind(number)
+            self._sockets[key] = self._reserve(self._numbers[key])
 
 
-async def _stop(server: asyncio.Server) -> None:
+async def forward(
+    bound: socket.socket, connect: Callable[[], Awaitable[tcp_proxy.Streams]]
+) -> asyncio.Server:
+    """Listens on a socket, and relays each connection to one that ``connect`` opens."""
+
+    async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.current_task()
+        _connections.add(task)
+        try:
+            with suppress(asyncio.CancelledError):  # the cluster ends
+                try:
+                    server = await connect()
+                except (OSError, EnvironmentFailure):
+                    tcp_proxy.reset(writer)
+                else:
+                    await tcp_proxy.relay((reader, writer), server)
+        finally:
+            writer.close()
+            _connections.discard(task)
+
+    return await asyncio.start_server(accept, sock=bound)
+
+
+async def stop_server(server: asyncio.Server) -> None:
     """Closes a server.
 
     asyncio sets up a connection one turn of the loop after it has accepted it. If the server is
@@ -115,17 +159,12 @@ async def _stop(server: asyncio.Server) -> None:
     server.close()
 
 
-def _bind(port: int) -> socket.socket:
-    bound = socket.socket()
-    bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    bound.bind((LOOPBACK, port))
-    return bound
-
-
-async def _forward(client: tcp_proxy.Streams, connect: Connect, node: str, port: int) -> None:
+def bind(created: socket.socket, port: int) -> socket.socket:
+    """Binds a socket to a port of the loopback address. Closes the socket if this fails."""
     try:
-        server = await connect(node, port, CONNECT_S)
-    except (OSError, TimeoutError, EnvironmentFailure):
-        tcp_proxy.reset(client[1])
-        return
-    await tcp_proxy.relay(client, server)
+        created.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        created.bind((LOOPBACK, port))
+    except OSError:
+        created.close()
+        raise
+    return created

@@ -18,10 +18,11 @@ from pathlib import Path
 
 from harness.core.cluster import Cluster, Place
 from harness.core.errors import UsageError
+from harness.target.adapters.user_client import Node
 
 _SIMPLE = r"\{(node|index|address|home|data)\}"
 _LIST = re.compile(r"\{(peers|nodes):((?:[^{}]|\{[^{}]*\})+)\}")
-_PORT = re.compile(r"\{address:(\d+)\}")
+_PORT = re.compile(r"\{(address|nodes):(\d+)\}")
 _KNOWN = "{node}, {index}, {address}, {home}, {data}, {peers:PORT}, {nodes:PORT}"
 
 
@@ -82,11 +83,15 @@ def _filled(text: str, values: Mapping[str, str]) -> str:
 
 
 def expand_client(command: str, cluster: Cluster, node: str) -> list[str]:
-    """The command that starts a client. ``{node}`` is the node's name, and ``{address:PORT}``
-    becomes ``host:port``."""
+    """The command that starts a client.
+
+    ``{node}`` is the node's name, and ``{address:PORT}`` becomes ``host:port``. ``{nodes:PORT}`` is
+    such an address for each node, with the client's own node first.
+    """
+    own = Node(node, cluster)
 
     def reached(match: re.Match[str]) -> str:
-        host, port = cluster.address(node, int(match[1]))
-        return f"{host}:{port}"
+        port = int(match[2])
+        return ",".join(map(str, own.seeds(port) if match[1] == "nodes" else [own.address(port)]))
 
     return [_PORT.sub(reached, word).replace("{node}", node) for word in words_of(command)]

@@ -16,7 +16,7 @@ from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.values import Value, show
 from harness.target.adapters.command_line import expand, words_of
-from harness.target.adapters.program_client import ProgramClient
+from harness.target.adapters.program_client import LEADER, ProgramClient
 from harness.target.adapters.readiness import (
     STATUS_S,
     await_ready,
@@ -99,6 +99,9 @@ class CustomTarget:
         if not self._client:
             raise UsageError("no client given: pass --client (harness new client NAME writes one)")
         self.name = options.name or self.name
+        self.in_cluster_network = not options.host_network
+        self._asks_program = isinstance(self._client, str)
+        """Whether it is still unknown if the client program can name the leader."""
         if isinstance(self._client, type):
             watch_libraries()
             self.functions = functions_of(self._client)
@@ -107,6 +110,8 @@ class CustomTarget:
                 self.statuses = self._statuses
         self._no_value = NO_VALUE.get(options.workload, ())
         self._leader_calls: dict[str, asyncio.Task[Any]] = {}
+        self._leader_programs: dict[str, ProgramClient] = {}
+        """The programs that name the leader. They keep running, because they may start slowly."""
         self._tokens: dict[Value, Any] = {}
         self._unknown_leaders: set[str] = set()
         """Answers of ``leader()`` that do not name a node."""
@@ -215,6 +220,8 @@ class CustomTarget:
 
         Empty if they agree, or if the client has no ``leader()``.
         """
+        if self._asks_program:
+            await self._find_out_if_program_names_leader(cluster, running)
         if not hasattr(self, "statuses"):
             return ""
         statuses = await self._statuses(cluster, STATUS_S)
@@ -227,6 +234,20 @@ class CustomTarget:
         if len(leaders) == 1 and len(statuses) >= len(running):
             return ""
         return no_common_leader(statuses, self._leader_error)
+
+    async def _find_out_if_program_names_leader(self, cluster: Cluster, nodes: list[str]) -> None:
+        """Asks the client program for the leader, which it need not support.
+
+        A program that does not know the request may treat it as a read. So only a node, true and
+        false count as answers.
+        """
+        answers = await asyncio.gather(*(self._ask_leader(cluster, it) for it in nodes))
+        if any(isinstance(it, bool) or (it and _node_of(str(it), cluster)) for it in answers):
+            self.statuses = self._statuses
+        else:
+            for program in self._leader_programs.values():
+                await program.close()
+        self._asks_program = False
 
     async def _statuses(self, cluster: Cluster, timeout_s: float) -> Mapping[str, NodeStatus]:
         """Asks each node for the leader. Returns the status of each node that answers.
@@ -249,7 +270,12 @@ class CustomTarget:
         return found
 
     async def _ask_leader(self, cluster: Cluster, node: str) -> Any:
-        assert isinstance(self._client, type)
+        if isinstance(self._client, str):
+            if node not in self._leader_programs:
+                self._leader_programs[node] = ProgramClient(self._client, cluster, node)
+            done = await self._leader_programs[node].invoke(LEADER, LEADER_S)
+            self._leader_error = done.error or self._leader_error
+            return done.value
         client = Instance(self._client, Node(node, cluster))
         try:
             async with asyncio.timeout(LEADER_S):

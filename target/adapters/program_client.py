@@ -2,6 +2,7 @@
 
 → {"f": "write", "key": "k1", "value": 3}       ← {"ok": null}
 → {"f": "read", "key": "k1", "value": null}     ← {"ok": 3}, {"fail": "why"}, {"unknown": "why"}
+→ {"f": "leader", "key": "leader", "value": null}   ← {"ok": "n2"}, {"ok": true}, {"ok": false}
 """
 
 from __future__ import annotations
@@ -12,12 +13,15 @@ import os
 from contextlib import suppress
 from typing import Any
 
-from harness.core.cluster import Cluster
+from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError
 from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
 from harness.core.values import freeze, thaw
 from harness.target.adapters.command_line import expand_client
-from harness.target.adapters.user_client import REFUSABLE, plain
+from harness.target.adapters.user_client import REFUSABLE, on_loop, plain
+
+LEADER = Call("leader", "leader")
+"""Asks for the leader. It has a key, because a program that does not know it may expect one."""
 
 _LONGEST_LINE = 1 << 22
 
@@ -25,8 +29,8 @@ _LONGEST_LINE = 1 << 22
 class ProgramClient:
     """A client program for one node. Implements :class:`harness.core.protocols.Client`.
 
-    The program starts at the first call, with ``HARNESS_NODE`` in its environment. If it does not
-    answer in time, it is killed, and the next call starts it again.
+    The program starts at the first call, in the cluster's network and with ``HARNESS_NODE`` in its
+    environment. If it does not answer in time, it is killed, and the next call starts it again.
     """
 
     def __init__(self, command: str, cluster: Cluster, node: str) -> None:
@@ -34,11 +38,15 @@ class ProgramClient:
         self._cluster = cluster
         self._node = node
         self._process: asyncio.subprocess.Process | None = None
+        self._watch: asyncio.Task[None] | None = None
         self.answered = False
         """Whether the program answered the last call, even if it refused it."""
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Carries out a call."""
+        return await on_loop(client_loop(self._cluster), lambda: self._invoke(call, timeout_s))
+
+    async def _invoke(self, call: Call, timeout_s: float) -> Completion:
         sent = self.answered = False
         try:
             async with asyncio.timeout(timeout_s):
@@ -53,7 +61,7 @@ class ProgramClient:
             answer = json.loads(line) if line else await self._raise_exit(process)
             return self._answered(call, answer)
         except (OSError, TimeoutError, ValueError) as error:
-            await self.close()
+            await self._close()
             unknown = sent and call.f not in ("read", "snapshot")
             words = "timed out" if isinstance(error, TimeoutError) else str(error)
             outcome = Outcome.INFO if unknown else Outcome.FAIL
@@ -73,6 +81,7 @@ class ProgramClient:
             )
         except OSError as error:
             raise UsageError(f"client {argv[0]} cannot be started: {error.strerror}") from error
+        self._watch = asyncio.create_task(_kill_if_cancelled(self._process))
         return self._process
 
     async def _raise_exit(self, process: asyncio.subprocess.Process) -> Any:
@@ -83,6 +92,8 @@ class ProgramClient:
     def _answered(self, call: Call, answer: Any) -> Completion:
         self.answered = isinstance(answer, dict) and "unknown" not in answer
         match answer:
+            case {"ok": value} if call == LEADER:
+                return Completion(Outcome.OK, freeze(value), node=self._node)
             case {"ok": False} if call.f in REFUSABLE:
                 return Completion(Outcome.FAIL, error=MISMATCH, node=self._node)
             case {"ok": False} if call.f not in ANSWERED:
@@ -97,8 +108,22 @@ class ProgramClient:
 
     async def close(self) -> None:
         """Ends the program. Idempotent."""
+        if self._process is not None:
+            await on_loop(client_loop(self._cluster), self._close)
+
+    async def _close(self) -> None:
         process, self._process = self._process, None
         if process is not None:
             with suppress(ProcessLookupError):
                 process.kill()
             await process.wait()
+
+
+async def _kill_if_cancelled(process: asyncio.subprocess.Process) -> None:
+    """Waits for the end of a program, and kills it if the event loop ends first."""
+    try:
+        await process.wait()
+    except asyncio.CancelledError:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()

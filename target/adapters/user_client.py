@@ -6,7 +6,7 @@
         def write(self, key, value): …
 
 Methods may be coroutines. Other methods run in one thread per client. So a library may block, and
-may keep data for each thread.
+may keep data for each thread. All methods run in the cluster's network.
 """
 
 from __future__ import annotations
@@ -19,20 +19,23 @@ import queue
 import re
 import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
-from socket import gaierror, socket
-from typing import Any, NamedTuple
+from socket import SOL_SOCKET, gaierror, socket
+from typing import Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
-from harness.core.cluster import Cluster
+from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import Failed, UsageError
 from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
 from harness.core.values import Value, freeze, thaw
 
+T = TypeVar("T")
+
 CLOSE_S = 1.0
+_SO_NETNS_COOKIE = 71
 
 _WHOLE = re.compile(r"\s*(-?[0-9]+)(?:\.0*)?\s*")
 """Matches a whole number as stores and command lines print it, such as ``3`` or ``3.0``."""
@@ -50,7 +53,7 @@ METHODS: Mapping[str, tuple[str, ...]] = {
 }
 """The possible method names for each function of a :class:`~harness.core.operations.Call`."""
 
-MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError)
+MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError, UsageError)
 """Exceptions that come from a mistake in the user's class, not from the system."""
 
 REFUSABLE = frozenset({"cas", "acquire", "release", "transfer"})
@@ -72,12 +75,14 @@ class Node:
 
     def __init__(self, name: str, cluster: Cluster) -> None:
         self.name = name
+        self.loop = client_loop(cluster)
+        """The event loop in the cluster's network. None if clients use the host's network."""
         self._cluster = cluster
         self._hosts: set[str] = set()
         """The hosts that :meth:`address` has returned."""
 
     def address(self, port: int) -> Address:
-        """The address at which programs on this computer reach a port of the node.
+        """The address at which clients and other programs on this computer reach a port.
 
         While no server listens on the port, connections are refused.
         """
@@ -85,12 +90,48 @@ class Node:
         self._hosts.add(found.host)
         return found
 
+    @property
+    def host(self) -> str:
+        """The node's address in the cluster's network, by which the other nodes know it."""
+        return self._members()[0]
+
+    @property
+    def cluster_url(self) -> str:
+        """The hosts of all nodes, separated by commas. This node is the first."""
+        return ",".join(self._members())
+
+    def seeds(self, port: int) -> list[Address]:
+        """The addresses of all nodes in the cluster's network. This node is the first."""
+        return [Address(host, port) for host in self._members()]
+
+    def _members(self) -> list[str]:
+        if self._cluster.runtime == "netns":
+            if self.loop is None:
+                raise UsageError(
+                    "Clients are in this host's network, so they can only use node.address(PORT)."
+                )
+            _private[self] = None
+        addresses = dict(self._cluster.addresses)
+        return [addresses.pop(self.name), *addresses.values()]
+
     def hides(self, host: object) -> bool:
-        """Whether a host is the address of a node that only other nodes can reach."""
-        if not self._hosts or host in self._hosts:
-            return False
+        """Whether a host is the address of a node that the host's network cannot reach."""
         addresses = self._cluster.addresses
-        return addresses[self.name] not in self._hosts and host in addresses.values()
+        forwarded = self._hosts and self._hosts.isdisjoint((host, addresses[self.name]))
+        return bool(forwarded or self in _private) and host in addresses.values()
+
+
+async def on_loop(loop: asyncio.AbstractEventLoop | None, act: Callable[[], Awaitable[T]]) -> T:
+    """Awaits ``act()`` on another event loop. None means the current loop."""
+
+    async def work() -> T:
+        return await act()
+
+    if loop is None:
+        return await act()
+    if loop.is_closed():
+        raise ConnectionRefusedError("the cluster has ended")
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work(), loop))
 
 
 def has_operations(kind: type) -> bool:
@@ -222,7 +263,7 @@ class Instance:
         self._object: Any = None
         self._closing: asyncio.Task[None] | None = None
         self._closed = False
-        self._thread = None if _is_async(kind) else _Thread(f"client of {node.name}")
+        self._thread = None if _is_async(kind) else _Thread(f"client of {node.name}", node.loop)
 
     async def make(self) -> None:
         """Creates the object of the user's class, unless it exists."""
@@ -256,15 +297,12 @@ class Instance:
         return await self._run(getattr(self._object, name), *args)
 
     async def _run(self, act: Callable[..., Any], *args: object) -> Any:
-        try:
-            answer = act(*args) if self._thread is None else await self._thread.run(act, *args)
-            return await answer if inspect.isawaitable(answer) else answer
-        except (SystemExit, asyncio.CancelledError) as error:
-            task = asyncio.current_task()
-            if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
-                raise
-            # A client's exception must not end the run.
-            raise RuntimeError(repr(error)) from None
+        if self._thread is None:
+            return await on_loop(self._node.loop, lambda: _result_of(lambda: act(*args)))
+        answer = await self._thread.run(act, *args)
+        if not inspect.isawaitable(answer):
+            return answer
+        return await on_loop(self._node.loop, lambda: _result_of(lambda: answer))
 
     async def close(self) -> None:
         """Waits for the current method, calls the object's ``close``, and ends the thread.
@@ -295,13 +333,31 @@ class Instance:
         self._closing = asyncio.create_task(self.close())
 
 
+async def _result_of(act: Callable[[], Any]) -> Any:
+    """Calls a function, and awaits its result if necessary."""
+    try:
+        answer = act()
+        return await answer if inspect.isawaitable(answer) else answer
+    except (SystemExit, asyncio.CancelledError) as error:
+        task = asyncio.current_task()
+        if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
+            raise
+        # A client's exception must not end the run.
+        raise RuntimeError(repr(error)) from None
+
+
 class _Thread:
     """A thread that runs one function after the other. It is a daemon, so a method that hangs does
     not keep the program from ending."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, loop: asyncio.AbstractEventLoop | None) -> None:
+        """The thread is in the network of the ``loop`` that starts it."""
         self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
-        threading.Thread(target=self._serve, name=name, daemon=True).start()
+        thread = threading.Thread(target=self._serve, name=name, daemon=True)
+        if loop is None:
+            thread.start()
+        else:
+            loop.call_soon_threadsafe(thread.start)
 
     def _serve(self) -> None:
         while (work := self._work.get()) is not None:
@@ -405,26 +461,49 @@ _called: contextvars.ContextVar[Node | None] = contextvars.ContextVar("called", 
 """The node that the current call belongs to."""
 _sockets: WeakKeyDictionary[socket, str] = WeakKeyDictionary()
 """The sockets of all clients, and the address of each."""
+_private: WeakKeyDictionary[Node, None] = WeakKeyDictionary()
+"""The nodes that gave a client addresses which are valid only in the cluster's network."""
 
 
 def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
-    """Records a connection attempt. Refuses it if only nodes can reach the address.
+    """Records a connection attempt. Refuses one from the host's network to a node's own address.
 
-    Outside the nodes' network, another computer may have the same address as a node. A client gets
-    such an address from a node that redirects it to the leader.
+    Outside the cluster's network, another computer may have the same address as a node.
     """
-    if event == "socket.connect":
-        addresses, node = _connections.get(), _called.get()
-        if addresses is not None:
-            made, address = arguments
-            addresses.append(repr(address))
-            if node is not None and isinstance(address, tuple) and node.hides(address[0]):
-                raise ConnectionRefusedError(
-                    f"only nodes can reach {address[0]}; call node.address(PORT), and if a node "
-                    "redirects the client, raise harness.Failed"
-                )
-            with suppress(TypeError):  # a socket of the C class has no weak references
-                _sockets[made] = repr(address)
+    if event != "socket.connect":
+        return
+    (made, address), addresses, called = arguments, _connections.get(), _called.get()
+    if addresses is not None:
+        addresses.append(repr(address))
+    if isinstance(address, tuple):
+        nodes = [called] if called else [it() for it in _private.keyrefs()]
+        node = next((it for it in nodes if it is not None and it.hides(address[0])), None)
+        if node is not None and (node.loop is None or _is_on_host(made)):
+            raise ConnectionRefusedError(
+                f"only nodes can reach {address[0]} from this thread: use node.address(PORT), or "
+                "create the connection and its threads in the client's __init__"
+            )
+    if addresses is not None:
+        with suppress(TypeError):  # a socket of the C class has no weak references
+            _sockets[made] = repr(address)
+
+
+def _is_on_host(made: socket) -> bool:
+    """Whether a socket is in the host's network. False if the kernel is too old to tell."""
+    return _network_of(made) == _host_network() != b""
+
+
+def _network_of(made: socket) -> bytes:
+    try:
+        return made.getsockopt(SOL_SOCKET, _SO_NETNS_COOKIE, 8)
+    except OSError:
+        return b""
+
+
+@cache
+def _host_network() -> bytes:
+    with socket() as made:
+        return _network_of(made)
 
 
 def _open_connections() -> set[str]:
@@ -443,6 +522,7 @@ def watch_libraries() -> None:
     Libraries warn of each connection that a fault breaks. These warnings are not printed, unless
     the user has configured ``logging``.
     """
+    _host_network()  # only the harness's own threads can find it out
     sys.addaudithook(_note_connection)
     if logging.lastResort is not None:
         logging.lastResort.addFilter(lambda record: record.name == "asyncio")

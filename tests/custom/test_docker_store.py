@@ -9,10 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.runtime.docker import compose, images
+from harness.runtime.docker import compose
 from harness.runtime.docker.engine import Engine
-from tests.cli.commands import ROOT, harness_process, need
-from tests.conftest import unavailable
+from tests.cli.commands import ROOT, harness_process
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
 
@@ -21,25 +20,13 @@ PROJECT = "quorum-test-store"
 
 
 @pytest.fixture(scope="module")
-def engine() -> Iterator[Engine]:
-    """Returns the Docker engine. After the tests, removes the example store and its image.
-
-    The image of the store uses a base image that already exists on this machine.
-    """
-    need("docker")
-    try:
-        compose.command()
-    except Exception as error:
-        unavailable(str(error))
+def engine(image: str) -> Iterator[Engine]:
+    """Returns the Docker engine. After the tests, removes the example store and its image."""
     engine = Engine.connect()
-    base = images.ensure(engine, lambda _: None)
-    patch = pytest.MonkeyPatch()
-    patch.setenv("BASE", base)
     yield engine
     compose_store("down", "-t", "1")
     engine.remove_image("example-store")
     engine.close()
-    patch.undo()
 
 
 def compose_store(*words: str) -> None:

@@ -21,7 +21,10 @@ from harness.runtime.transport import agent_command
 HOMES = "/homes"
 """The folder in which the agent sees the nodes' homes."""
 
-_CAPABILITIES = ("NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_PTRACE", "KILL", "DAC_OVERRIDE")
+_CAPABILITIES = (
+    *("NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE", "SYS_ADMIN", "SYS_PTRACE", "KILL"),
+    *("DAC_OVERRIDE", "CHOWN", "FOWNER"),
+)
 _DISK_CAPABILITIES = ("MKNOD", "SYS_CHROOT")
 _DISK_DEVICES = ("c 10:229 rwm",)
 """The device cgroup rule that lets the agent's container use the FUSE device."""
@@ -51,10 +54,12 @@ def agent_container(
 
     - NET_ADMIN: change firewall rules, interfaces and the shaping of links.
     - NET_RAW: open the socket that iptables needs.
+    - NET_BIND_SERVICE: be the name server of the clients.
     - SYS_ADMIN: enter a node's network, and create temporary namespaces to test tools.
     - SYS_PTRACE: open the namespaces of processes that belong to other users.
     - KILL: send signals to processes that belong to other users.
     - DAC_OVERRIDE: write the file with the clock's skew into a home that belongs to another user.
+    - CHOWN and FOWNER: give copies of the user's files their owners and permissions.
     - MKNOD and SYS_CHROOT, only with ``disks``: create the FUSE device, and enter a node's mounts.
 
     Docker's seccomp profile forbids setns and unshare, and its AppArmor profile forbids signals to

@@ -19,6 +19,7 @@ from harness.runtime.docker.calls import together
 from harness.runtime.docker.engine import ContainerSpec, EngineFailure
 from harness.runtime.docker.hostbase import PYTHON, interpreter
 from harness.runtime.docker.provisioner import LOOPBACK, Provisioner
+from harness.runtime.netns import groups
 from harness.runtime.transport import HARNESS
 
 HOME = "/node"
@@ -84,7 +85,7 @@ class NodeProvisioner(Provisioner):
     """Node → its address, and the pid of its first process on the engine's host."""
     containers: dict[str, str] = field(default_factory=dict)
     gateway: str = ""
-    """The host's address in the nodes' network. Clients connect from it."""
+    """The host's address in the nodes' network."""
     published: dict[str, int] = field(default_factory=dict)
 
     async def build(self) -> DockerCluster:
@@ -103,7 +104,9 @@ class NodeProvisioner(Provisioner):
         for node in request.nodes:
             (address, init), home = self.inits[node], f"{HOMES}/{node}"
             await agent.request("register", node=node, init=init, address=address, home=home)
-        network = await prepare_network(agent, request, self.gateway, self.say)
+        network = await prepare_network(
+            agent, request, self.client_addresses([self.gateway]), self.say
+        )
         if request.disks:
             inside = dict.fromkeys(request.nodes, f"{HOME}/{disks.DATA}")
             self.say(await disks.mount(agent, inside))
@@ -113,9 +116,10 @@ class NodeProvisioner(Provisioner):
             addresses={node: self.inits[node][0] for node in request.nodes},
             network=network,
             processes=Processes(agent, self._spawn),
-            resources=Resources(agent, request.run_id),
+            resources=Resources(agent, groups.owner_name()),
             published=self.published,
             host_programs=bool(self.folders),
+            client_network=await self.enter_clients({it: [at[0]] for it, at in self.inits.items()}),
         )
 
     async def save(self) -> None:
@@ -124,7 +128,8 @@ class NodeProvisioner(Provisioner):
 
     async def _start_nodes(self) -> None:
         addresses = await self._create_network()
-        await together(*(self._start_node(*item) for item in addresses.items()))
+        nodes = (self._start_node(*item) for item in addresses.items())
+        await together(*nodes, self.start_clients([self.name("net")]))
 
     async def _create_network(self) -> Mapping[str, str]:
         run_id = self.request.run_id

@@ -11,8 +11,8 @@ import json
 import os
 import socket
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import IO, TYPE_CHECKING, Any
 
@@ -60,11 +60,13 @@ class ContainerSpec:
     address: str | None = None
     folders: tuple[str, ...] = ()
     """Folders of the engine's host that the container can read under the same paths."""
+    readable: tuple[tuple[str, str], ...] = ()
+    """Like ``mounts``, but the container can only read them."""
     publish: tuple[int, ...] = ()
     capabilities: tuple[str, ...] = ()
     security: tuple[str, ...] = ()
     host_namespaces: bool = False
-    """Does the container use the host's network and process namespaces?"""
+    """Does the container use the host's namespaces for the network, processes and cgroups?"""
     stdin: bool = False
     """Does the container have a standard input?
 
@@ -98,6 +100,8 @@ class ContainerStatus:
     - ``networks``: network → the container's address and the host's address in it.
     - ``health``: empty if the container has no health check.
     - ``ports``: container port → port on the host's loopback.
+    - ``ipv6``: like ``networks``, for the networks that have IPv6.
+    - ``names``: network → the names by which other containers in it know the container.
     """
 
     id: str
@@ -108,6 +112,12 @@ class ContainerStatus:
     health: str = ""
     exit_code: int = 0
     ports: Mapping[int, int] = field(default_factory=dict)
+    ipv6: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    names: Mapping[str, Collection[str]] = field(default_factory=dict)
+
+    def addresses_in(self, network: str) -> list[tuple[str, str]]:
+        """The container's and the host's address in a network, for each version of IP."""
+        return [it[network] for it in (self.networks, self.ipv6) if network in it]
 
 
 @dataclass(frozen=True, slots=True)
@@ -315,10 +325,25 @@ class Engine:
             )
         return str(answer["Id"])
 
-    def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
-        """Creates an empty volume."""
+    def join(self, container: str, network: str) -> None:
+        """Connects a container to a further network."""
+        with _errors_named(f"joining network {network}"):
+            self._api.connect_container_to_network(container, network)
+
+    def members(self, networks: Collection[str]) -> list[ContainerStatus]:
+        """The running containers that are in one of these networks."""
+        with _errors_named("listing containers"):
+            answer = self._api.containers(filters={"network": list(networks)})
+        found = []
+        for item in answer:
+            with suppress(NotFound):
+                found.append(self.inspect(item["Id"]))
+        return found
+
+    def create_volume(self, name: str, labels: Mapping[str, str]) -> str:
+        """Creates an empty volume, and returns its path on the engine's host."""
         with _errors_named(f"creating volume {name}"):
-            self._api.create_volume(name, labels=dict(labels))
+            return str(self._api.create_volume(name, labels=dict(labels))["Mountpoint"])
 
     # -- containers ------------------------------------------------------------------------------
 
@@ -358,14 +383,17 @@ class Engine:
         with _errors_named(f"inspecting container {container[:40]}"):
             found: Mapping[str, Any] = self._api.inspect_container(container)
         state, settings = found["State"], found["NetworkSettings"]
+        networks, config = settings.get("Networks") or {}, found.get("Config") or {}
+        own = str(found["Name"]).lstrip("/")
+        host = ".".join(filter(None, (config.get("Hostname"), config.get("Domainname"))))
         return ContainerStatus(
             found["Id"],
-            str(found["Name"]).lstrip("/"),
+            own,
             "paused" if state.get("Paused") else str(state["Status"]),
             int(state.get("Pid") or 0),
             {
                 name: (network["IPAddress"], network["Gateway"])
-                for name, network in (settings.get("Networks") or {}).items()
+                for name, network in networks.items()
                 if network.get("IPAddress")
             },
             str((state.get("Health") or {}).get("Status", "")),
@@ -374,6 +402,15 @@ class Engine:
                 int(inside.partition("/")[0]): int(outside[0]["HostPort"])
                 for inside, outside in (settings.get("Ports") or {}).items()
                 if outside
+            },
+            {
+                name: (network["GlobalIPv6Address"], network["IPv6Gateway"])
+                for name, network in networks.items()
+                if network.get("GlobalIPv6Address")
+            },
+            {
+                name: {own, host or own, config.get("Hostname") or own, *(it.get("Aliases") or ())}
+                for name, it in networks.items()
             },
         )
 
@@ -426,6 +463,7 @@ class Engine:
                 mounts=[
                     *(Mount(inside, outside, "bind") for outside, inside in spec.mounts),
                     *(Mount(it, it, "bind", read_only=True) for it in spec.folders),
+                    *(Mount(to, it, "bind", read_only=True) for it, to in spec.readable),
                 ],
                 cap_drop=["ALL"],
                 cap_add=list(spec.capabilities) or None,
@@ -433,6 +471,7 @@ class Engine:
                 device_cgroup_rules=list(spec.devices) or None,
                 network_mode="host" if spec.host_namespaces else spec.network,
                 pid_mode="host" if spec.host_namespaces else None,
+                cgroupns="host" if spec.host_namespaces else None,
                 # Nodes' homes belong to users of the host, so an engine that maps user ids must not
                 # do so here.
                 userns_mode="host",

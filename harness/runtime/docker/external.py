@@ -1,6 +1,7 @@
 """Builds a cluster from external containers.
 
-They are the services of a user's Compose file, or containers that are already running.
+They are containers that already run, or the services of a Compose file
+(:mod:`harness.runtime.docker.compose_project`).
 
 The server is the first process of its container. So when the server ends, the container's network
 disappears, and the network's faults with it. After each start of a container, the harness sends the
@@ -10,7 +11,6 @@ request ``borrow`` to the agent, which applies the active faults to the new netw
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -26,12 +26,14 @@ from harness.core.cluster import (
 )
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.protocols import Containers
+from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import Resources, UnchangeableClocks, prepare_network
-from harness.runtime.docker import compose, subnets
+from harness.runtime.docker import clients
 from harness.runtime.docker.calls import Calls, together
-from harness.runtime.docker.engine import ContainerStatus, Engine, NotFound
-from harness.runtime.docker.owner import RESUME, RUN
+from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
+from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import LOOPBACK, Provisioner
+from harness.runtime.netns import groups
 from harness.runtime.transport import Agent
 
 Recreate: TypeAlias = Callable[[str, bool], Awaitable[tuple[str, str]]]
@@ -42,6 +44,7 @@ one. The result is (container, image).
 """
 
 _POLL_S = 0.1
+_END_POLLS = 50
 _HEALTHY_S = 120.0
 _STATES = {"running": "running", "paused": "stopped"}
 
@@ -70,6 +73,14 @@ def find(engine: Engine, names: Sequence[str]) -> dict[str, str]:
     return found
 
 
+def log_of(engine: Engine, container: str) -> bytes:
+    """A container's output, or the reason why the engine does not have it."""
+    try:
+        return engine.log(container)
+    except EngineFailure as error:
+        return f"There is no log: {error}\n".encode()
+
+
 @dataclass(slots=True)
 class ExternalProcesses:
     """Starts, stops and pauses external containers, and thereby the servers in them.
@@ -89,6 +100,8 @@ class ExternalProcesses:
     recreate: Recreate
     """Replaces a node's container by one with another image. See :data:`Recreate`."""
     calls: Calls = field(default_factory=Calls)
+    started: Callable[[], Awaitable[None]] | None = None
+    """Is called after a container was restarted, because it may have another address."""
     registered: dict[str, ContainerStatus] = field(default_factory=dict)
     """Node → the status of its container when it was last registered with the agent."""
     starts: dict[str, int] = field(default_factory=dict)
@@ -118,17 +131,36 @@ class ExternalProcesses:
         If the container was restarted, this also registers it with the agent.
         """
         status = await self.calls(self.engine.inspect, self.containers[node])
-        if status.pid and status.pid != getattr(self.registered.get(node), "pid", 0):
-            address, *others = (
-                status.networks[name][0] for name in self.shared if name in status.networks
-            )
-            await self.agent.request(
-                "borrow", node=node, server=status.pid, address=address, besides=others
-            )
-            self.registered[node] = status
+        addresses = [status.networks[name][0] for name in self.shared if name in status.networks]
+        if addresses and status.pid not in (0, getattr(self.registered.get(node), "pid", 0)):
+            try:
+                await self.agent.request(
+                    "borrow",
+                    node=node,
+                    server=status.pid,
+                    address=addresses[0],
+                    besides=addresses[1:],
+                )
+            except EnvironmentFailure:
+                # The server may have ended in the meantime.
+                if not await self._has_ended(status):
+                    raise
+                return await self.inspect(node)
+            else:
+                self.registered[node] = status
+                if self.started is not None:
+                    await self.started()
         if not status.pid:
             await self.save_log(node)
         return status
+
+    async def _has_ended(self, status: ContainerStatus) -> bool:
+        """Whether a container's process has ended. The engine notices this a moment later."""
+        for _ in range(_END_POLLS):
+            if (await self.calls(self.engine.inspect, status.id)).pid != status.pid:
+                return True
+            await asyncio.sleep(_POLL_S)
+        return False
 
     async def start(self, node: str) -> None:
         async with self.locks[node]:
@@ -174,9 +206,8 @@ class ExternalProcesses:
 
     async def save_log(self, node: str) -> None:
         """Writes the container's output so far to the node's log."""
-        (self.folder / node / "log.txt").write_bytes(
-            await self.calls(self.engine.log, self.containers[node])
-        )
+        log = await self.calls(log_of, self.engine, self.containers[node])
+        (self.folder / node / "log.txt").write_bytes(log)
 
 
 @dataclass(slots=True)
@@ -196,6 +227,7 @@ class ExternalCluster:
     addresses?"""
     clocks: ClockControl = field(default_factory=UnchangeableClocks)
     runtime: str = "docker"
+    client_network: ClientNetwork | None = None
 
     @property
     def addresses(self) -> Mapping[str, str]:
@@ -228,23 +260,12 @@ class ExternalCluster:
 
 @dataclass(slots=True)
 class ExternalProvisioner(Provisioner):
-    """Provides a cluster of external containers.
-
-    At the end, containers that were running before the run continue to run. The containers of a
-    Compose file are removed.
-    """
+    """Provides a cluster of containers that are already running. They continue after the run."""
 
     external: Containers = field(default_factory=Containers)
     processes: ExternalProcesses | None = None
-    file: compose.File = field(default_factory=dict)
-    images: dict[str, str] = field(default_factory=dict)
-    """Node → its original image. Contains only nodes whose container was created again."""
-    recreating: asyncio.Lock = field(default_factory=asyncio.Lock)
-
-    @property
-    def project(self) -> str:
-        """The name of the Compose project."""
-        return f"harness-{self.request.run_id}"
+    members: dict[str, ContainerStatus] = field(default_factory=dict)
+    """Name → the status of each container in the nodes' networks."""
 
     async def build(self) -> ExternalCluster:
         """Provides the cluster. If this fails, the caller still has to call :meth:`end`.
@@ -255,71 +276,76 @@ class ExternalProvisioner(Provisioner):
         request, engine = self.request, self.engine
         for node in request.nodes:
             (request.folder / node).mkdir(parents=True, exist_ok=True)
-        containers = await (self._compose() if self.external.compose else self._running())
+        containers = await self.start_containers()
+        assert self.agent is not None
+        self.processes = processes = ExternalProcesses(
+            engine, self.agent, containers, request.folder, (), self.recreate, self.calls
+        )
         inspections = (self.calls(engine.inspect, containers[node]) for node in request.nodes)
         statuses = await together(*inspections)
-        shared = _shared_networks(statuses, request.nodes)
-        agent = await self.start_agent()
-        self.processes = processes = ExternalProcesses(
-            engine, agent, containers, request.folder, shared, self._recreate, self.calls
-        )
-        await together(*(processes.inspect(node) for node in request.nodes))
-        gateway = statuses[0].networks[shared[0]][1]
-        network = await prepare_network(agent, request, gateway, self.say)
+        shared = processes.shared = _shared_networks(statuses, request.nodes)
+        await self.start_clients(shared)
+        statuses = await together(*(processes.inspect(node) for node in request.nodes))
+        _shared_networks(statuses, request.nodes)
+        gateways = [at for it in statuses for name in shared for _, at in it.addresses_in(name)]
+        senders = self.client_addresses(gateways)
         return ExternalCluster(
             nodes=request.nodes,
-            network=network,
+            network=await prepare_network(self.agent, request, senders, self.say),
             processes=processes,
-            resources=Resources(agent, request.run_id),
+            resources=Resources(self.agent, groups.owner_name()),
             folder=request.folder,
             publish=self.publish,
+            client_network=await self._enter_clients(processes),
         )
 
-    async def _running(self) -> dict[str, str]:
-        """Finds the running containers that the user has chosen. Returns name → id.
+    async def start_containers(self) -> dict[str, str]:
+        """Starts the agent, and returns the container of each node.
 
-        Also creates a volume whose label lists them. If the harness is killed, the next cleanup
-        finds this label and resumes the containers.
+        Also creates a volume whose label lists the containers. If the harness is killed, the next
+        cleanup finds this label and resumes them.
         """
         labels = self.labels("lent") | {RESUME: " ".join(self.request.nodes)}
         await self.calls(self.engine.create_volume, self.name("lent"), labels)
+        await self.start_agent()
         return await self.calls(find, self.engine, self.request.nodes)
 
-    async def _compose(self) -> dict[str, str]:
-        """Starts the services of the Compose file. Returns service → container."""
-        run_id = self.request.run_id
-        self.say(f"{self.external.compose}: building its images and starting its services")
-        file = await self.calls(compose.read, self.external.compose)
-        taken = [*await self.calls(self.engine.subnets), *subnets.host_routes()]
-        labels, free = self.labels("service"), subnets.candidates(run_id, taken)
-        self.file = compose.for_run(file, self.request.nodes, labels, free, self.publish)
-        await compose.start(self._write_file(), self.project, self.external.compose, self.say)
-        return await self._services()
+    async def recreate(self, node: str, new: bool) -> tuple[str, str]:  # noqa: ARG002
+        """See :data:`Recreate`."""
+        raise UsageError(f"{node} cannot get another image. --upgrade needs --compose.")
 
-    def _write_file(self) -> Path:
-        path = self.request.folder.parent / "compose.json"
-        path.write_text(json.dumps(self.file, indent=2) + "\n")
-        return path
+    async def published_ports(self) -> clients.Ports:
+        """The ports that the user has published on the host."""
+        members = self.members.items()
+        return {to: (name, port) for name, it in members for port, to in it.ports.items()}
 
-    async def _services(self) -> dict[str, str]:
-        service = "com.docker.compose.service"
-        label = f"{RUN}={self.request.run_id}"
-        return {
-            container.labels[service]: container.id
-            for container in await self.calls(self.engine.containers, label)
-            if service in container.labels
-        }
+    async def _enter_clients(self, processes: ExternalProcesses) -> ClientNetwork | None:
+        def names() -> Mapping[str, Sequence[str]]:
+            self.members |= {it.name: it for it in processes.registered.values()}
+            return clients.names_of(self.members.values(), processes.shared)
 
-    async def _recreate(self, node: str, new: bool) -> tuple[str, str]:
-        """Lets Compose replace a node's container by one with another image. The volumes stay."""
-        async with self.recreating:
-            services = self.file["services"]
-            image = self.external.upgrade if new else self.images.get(node, "")
-            self.images.setdefault(node, services[node].get("image", ""))
-            services[node] = {**services[node], "image": image}
-            file = self._write_file()
-            await compose.start(file, self.project, self.external.compose, None, node)
-            return (await self._services())[node], image
+        async def update_names() -> None:
+            await processes.agent.request("names", names=names())
+
+        def address_of(name: str) -> str:
+            return next(iter(self.members[name].networks.values()))[0]
+
+        if self.clients is None:
+            return None
+        found = await self.calls(self.engine.members, processes.shared)
+        self.members = {it.name: it for it in found}
+        network = await self.enter_clients(names())
+        if network is not None:
+            processes.started = update_names
+            await clients.forward_ports(
+                network, await self.published_ports(), address_of, self.stack
+            )
+        return network
+
+    async def explain(self, failure: NodeFailure) -> NodeFailure:
+        advice = f"The nodes are {' '.join(self.request.nodes)}. Choose others with --nodes."
+        first, newline, others = str(failure).partition("\n")
+        return NodeFailure(f"{first.rstrip('.')}. {advice}{newline}{others}")
 
     async def save(self) -> None:
         if self.processes is not None:
@@ -331,13 +357,13 @@ def _shared_networks(statuses: Sequence[ContainerStatus], nodes: Sequence[str]) 
     """The networks that all nodes share, followed by those that only some nodes are in.
 
     Raises:
-        EnvironmentFailure: there is no common network, or a container has ended.
+        NodeFailure: there is no common network, or a container has ended.
     """
     for node, status in zip(nodes, statuses, strict=True):
         if not status.pid:
-            raise NodeFailure(f"{node} does not run: {status.state} ({status.exit_code})")
+            raise NodeFailure(f"{node} does not run: it ended with exit code {status.exit_code}")
     common = [name for name in statuses[0].networks if all(name in it.networks for it in statuses)]
     if not common:
-        raise EnvironmentFailure(f"no network contains all of {', '.join(nodes)}")
+        raise NodeFailure("no network contains all nodes")
     others = {name for it in statuses for name in it.networks} - set(common)
     return *common, *sorted(others)

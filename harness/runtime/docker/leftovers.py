@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 
 from harness.runtime.docker import images, programs
 from harness.runtime.docker.engine import DockerObject, Engine, EngineFailure, NotFound
@@ -33,35 +34,44 @@ def remove(engine: Engine, run_id: str) -> list[str]:
     Returns a description of each action.
 
     Raises:
-        EngineFailure: an object cannot be removed. Other objects may already be removed.
+        EngineFailure: an object cannot be removed. All others are removed nevertheless.
     """
     objects = engine.objects(f"{RUN}={run_id}")
+    actions, failures = [str(it) for it in objects], []
+
+    def attempt(act: Callable[..., str | None], *arguments: object) -> None:
+        try:
+            if action := act(*arguments):
+                actions.append(action)
+        except EngineFailure as error:
+            failures.append(error)
+
     containers = [it.id for it in objects if it.kind == "container"]
     with ThreadPoolExecutor(max_workers=8) as pool:
-        list(pool.map(engine.remove, containers))
-    actions = [str(it) for it in objects]
+        list(pool.map(partial(attempt, engine.remove), containers))
     for found in objects:
         if found.kind != "container":
-            actions += _resume(engine, found.labels.get(RESUME, "").split())
-            engine.remove(found.id, found.kind)
+            before = len(failures)
+            for name in found.labels.get(RESUME, "").split():
+                attempt(_resume, engine, name)
+            # Otherwise the label stays, so that the next cleanup tries again.
+            if len(failures) == before:
+                attempt(engine.remove, found.id, found.kind)
+    if failures:
+        raise failures[0]
     return actions
 
 
-def _resume(engine: Engine, names: Sequence[str]) -> Iterator[str]:
-    """Starts or resumes external containers that a run stopped. Ignores those that no longer
-    exist."""
-    for name in names:
-        try:
-            state = engine.inspect(name).state
-        except NotFound:
-            continue
-        if state == "paused":
-            engine.unpause(name)
-        elif state != "running":
-            engine.start(name)
-        else:
-            continue
-        yield f"container {name} (runs again)"
+def _resume(engine: Engine, name: str) -> str | None:
+    """Starts or resumes an external container that a run stopped. Returns what it did."""
+    try:
+        state = engine.inspect(name).state
+    except NotFound:
+        return None
+    if state == "running":
+        return None
+    (engine.unpause if state == "paused" else engine.start)(name)
+    return f"container {name} (runs again)"
 
 
 def old_images(engine: Engine) -> Iterator[DockerObject]:

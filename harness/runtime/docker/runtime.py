@@ -20,9 +20,12 @@ from harness.runtime.controls import why_unavailable
 from harness.runtime.docker import compose, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import NodeProvisioner, node_user
+from harness.runtime.docker.compose_nodes import choose
+from harness.runtime.docker.compose_project import ComposeProvisioner
 from harness.runtime.docker.engine import Engine, EngineFailure, EngineInfo
 from harness.runtime.docker.owner import Owner, labels
 from harness.runtime.docker.provisioner import Provisioner, provisioned
+from harness.runtime.netns import groups
 from harness.runtime.transport import Agent
 
 _CONNECT_S = 3
@@ -51,6 +54,7 @@ class DockerRuntime:
 
     def __init__(self, publish: bool | None = None) -> None:
         self._publish = publish
+        self.why_nodes = ""
         self._abilities: Mapping[str, str | None] | None = None
 
     def missing(self) -> str | None:
@@ -89,7 +93,9 @@ class DockerRuntime:
 
     def nodes_of(self, containers: Containers, wanted: tuple[str, ...]) -> tuple[str, ...]:
         if containers.compose:
-            return compose.nodes(compose.read(containers.compose), wanted)
+            file = compose.read(containers.compose)
+            self.why_nodes = "" if wanted else choose(file.get("services") or {}).why
+            return compose.nodes(file, wanted)
         with closing(Engine.connect()) as engine:
             found = external.find(engine, containers.names)
         for name in wanted:
@@ -115,8 +121,10 @@ class DockerRuntime:
                 say(f"times in the nodes' traces are those of {info.system}'s virtual machine")
             publish = in_vm if self._publish is None else self._publish
             if isinstance(request.target, ExternalContainers):
-                provisioner: Provisioner = external.ExternalProvisioner(
-                    engine, request, image, say, publish, external=request.target.containers
+                containers = request.target.containers
+                kind = ComposeProvisioner if containers.compose else external.ExternalProvisioner
+                provisioner: Provisioner = kind(
+                    engine, request, image, say, publish, external=containers
                 )
             else:
                 image, folders = await asyncio.to_thread(
@@ -136,16 +144,20 @@ class DockerRuntime:
 
     def leftovers(self) -> Sequence[str]:
         with closing(Engine.connect()) as engine:
-            objects = chain.from_iterable(leftovers.dead_runs(engine).values())
-            return [*map(str, objects), *map(leftovers.describe_old, leftovers.old_images(engine))]
+            return [*map(str, chain.from_iterable(leftovers.dead_runs(engine).values()))]
 
     def clean(self) -> Sequence[str]:
-        """Removes what dead runs left, and images that only other versions of the harness use.
-
-        Returns a description of each removed object.
-        """
+        """Removes what dead runs left, and returns a description of each removed object."""
         with closing(Engine.connect()) as engine:
-            return [*_remove_dead_runs(engine), *leftovers.remove_old_images(engine)]
+            return _remove_dead_runs(engine)
+
+    def old_images(self) -> Sequence[str]:
+        with closing(Engine.connect()) as engine:
+            return [*map(leftovers.describe_old, leftovers.old_images(engine))]
+
+    def remove_old_images(self) -> Sequence[str]:
+        with closing(Engine.connect()) as engine:
+            return leftovers.remove_old_images(engine)
 
 
 def _in_virtual_machine(info: EngineInfo) -> bool:
@@ -177,7 +189,7 @@ def _why_unusable(engine: Engine) -> str | None:
 
 
 def _remove_dead_runs(engine: Engine) -> list[str]:
-    removed: list[str] = []
+    removed = groups.remove_orphaned()
     # The engine may still create an object that a killed run requested.
     for _ in range(_ROUNDS):
         found = leftovers.dead_runs(engine)

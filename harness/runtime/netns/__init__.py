@@ -16,13 +16,13 @@ import socket
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.runtime import disks
+from harness.runtime import client_network, disks
 from harness.runtime.controls import (
     AgentCluster,
     Processes,
@@ -105,21 +105,27 @@ class NetnsRuntime:
         request = replace(request, folder=request.folder.resolve())
         homes = [(node, str(request.folder / node)) for node in request.nodes]
         _make_homes(homes)
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with ours:
-            with theirs:
-                command = agent_command(sys.executable, HARNESS, "cluster", str(theirs.fileno()))
-                transport = await SubprocessTransport.start(command, (theirs.fileno(),))
-            agent = Agent(transport, ours)
-            try:
-                await agent.start()
-                cluster = await _build(agent, request, homes)
-                async with cluster.forwarder.running(cluster.dial):
-                    yield cluster
-            finally:
-                if request.disks:
-                    await disks.save_listing(agent, request.folder)
-                await agent.close()
+        async with AsyncExitStack() as stack:
+            # The agent passes single sockets over one pair, and those of clients over the other.
+            pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in range(2)]
+            passed, channel = (stack.enter_context(ours) for ours, _ in pairs)
+            with pairs[0][1] as first, pairs[1][1] as second:
+                inherited = first.fileno(), second.fileno()
+                command = agent_command(sys.executable, HARNESS, "cluster", str(inherited[0]))
+                agent = Agent(await SubprocessTransport.start(command, inherited), passed)
+            stack.push_async_callback(agent.close)
+            if request.disks:
+                stack.push_async_callback(disks.save_listing, agent, request.folder)
+            await agent.start()
+            cluster = await _build(agent, request, homes)
+            if client_network.is_wanted(request):
+                await agent.request("clients", channel=inherited[1])
+                names = {node: [address] for node, address in cluster.addresses.items()}
+                cluster.client_network = await stack.enter_async_context(
+                    client_network.entered(agent, channel, names, request.say)
+                )
+            async with cluster.forwarder.running(cluster.dial, cluster.client_network):
+                yield cluster
 
     def leftovers(self) -> Sequence[str]:
         """The empty cgroups of killed runs.

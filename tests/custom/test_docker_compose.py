@@ -1,0 +1,277 @@
+"""Tests Compose files and running containers as people have them."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import socket
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+import harness
+from harness.agent import cgroups
+from harness.core.cluster import Limit, LinkBehaviour
+from harness.runtime.docker import compose
+from tests.cli.commands import harness as run_command
+from tests.custom.test_client_network import SCRIPT, Store, get
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+
+PROJECT = "quorum-test-own-stack"
+
+
+def docker(*words):
+    return subprocess.run(["docker", *words], check=True, capture_output=True, text=True).stdout
+
+
+def inside(container, program):
+    return docker("exec", container, "python3", "-c", program).strip()
+
+
+def left_over():
+    found = ("ps -aq", "network ls -q", "volume ls -q")
+    return "".join(docker(*it.split(), "--filter", "label=quorum-harness.run") for it in found)
+
+
+def write(folder, services, **more):
+    """Writes a Compose file, and the server that its services mount."""
+    shutil.copy(SCRIPT, folder / "server.py")
+    path = folder / "docker-compose.yml"
+    path.write_text(json.dumps({"services": services, **more}))
+    return str(path)
+
+
+def node(image, name, leader="b=b", **more):
+    volumes = ["./server.py:/server.py:ro", *more.pop("volumes", ())]
+    command = ["python3", "/server.py", name, leader]
+    return {"image": image, "command": command, "volumes": volumes, **more}
+
+
+@contextmanager
+def own_stack(file):
+    """Runs the file as the user's own project."""
+    command = [*compose.command(), "-p", PROJECT, "-f", file]
+    try:
+        subprocess.run([*command, "up", "-d"], check=True, capture_output=True)
+        yield
+    finally:
+        subprocess.run([*command, "down", "-t", "0", "-v"], check=True, capture_output=True)
+
+
+def state_of(folder):
+    """Everything about a folder that a write would change."""
+    return {
+        path: (path.is_file() and it.st_size < 9999 and path.read_bytes(), it[:7], it.st_ctime_ns)
+        for path in (folder, *folder.rglob("*"))
+        if (it := path.lstat())
+    }
+
+
+def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
+    """The file has bind mounts of all kinds, no logs, and a service that ends."""
+    shop = tmp_path / "my $hop"
+    (shop / "data/a").mkdir(parents=True)
+    (shop / "data/a/old").write_text("mine")
+    (shop / "data/a/old").chmod(0o640)
+    (shop / "one.txt").write_text("mine")
+    (shop / "named").mkdir()
+    (shop / "huge").mkdir()
+    with (shop / "huge/file").open("wb") as huge:
+        huge.truncate(2 << 30)
+    owner = 4321 if os.geteuid() == 0 else os.geteuid()
+    os.chown(shop / "data/a/old", owner, -1)
+    script = (
+        "import os; it = os.stat('/data/old'); "
+        "print(open('/data/old').read(), it.st_uid, oct(it.st_mode), os.listdir('/huge')); "
+        "[open(it, 'w').write('run') for it in "
+        "('/data/old', '/one.txt', '/new/x', '/named/x', '/huge/x')]; "
+        "print(open('/all/a/old').read())"
+    )
+    mounts = [
+        *(
+            "./data/a:/data",
+            "./data:/all",
+            "./one.txt:/one.txt",
+            "./absent/new:/new",
+            "named:/named",
+        ),
+        {"type": "bind", "source": "./huge", "target": "/huge"},
+    ]
+    quiet = {"logging": {"driver": "none"}}
+    options = {"type": "none", "o": "bind", "device": str(shop / "named").replace("$", "$$")}
+    file = write(
+        shop,
+        {
+            "a": node(image, "a", volumes=["./data/a:/data"], **quiet),
+            "b": node(image, "b", volumes=["./data/b:/data"], **quiet),
+            "once": {"image": image, "entrypoint": ["python3", "-c", script], "volumes": mounts},
+        },
+        volumes={"named": {"driver_opts": options}},
+    )
+    (tmp_path / "client.py").write_text(
+        "from tests.custom.test_client_network import Store as Base\nclass Store(Base): ...\n"
+    )
+    before = state_of(shop)
+    done = run_command(
+        *("run", "--compose", file, "--client", "client.py"),
+        *("--nemesis", "none", "--time-limit", "2"),
+        cwd=tmp_path,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert state_of(shop) == before
+    output = " ".join(done.stdout.split())
+    assert "not once (it runs another program)" in output
+    assert "copies of ./data ./named ./one.txt" in output
+    assert "empty folders for ./huge (more than 1 GiB" in output
+    (log,) = (tmp_path / "runs").glob("*/2*/services/once.log")
+    assert log.read_text() == f"mine {owner} 0o100640 []\nrun\n"
+    assert not left_over()
+
+
+def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, tmp_path):
+    ends = {"image": image, "command": ["python3", "-c", "print('done')"]}
+    file = write(tmp_path, {"b": node(image, "b"), "c": ends, "init": {**ends, "command": "cat x"}})
+    with pytest.raises(harness.EnvironmentFailure) as raised:
+        asyncio.run(harness.cluster(compose=file, client=Store).__aenter__())
+    assert str(raised.value).startswith("c does not ")
+    assert "Service init ended with exit code 1" in str(raised.value)
+    assert "The nodes are b c. Choose others with --nodes." in str(raised.value)
+    assert not left_over()
+
+
+SUBNETS = ("172.31.9.0/24", "fd00:db8:9::/64")
+
+
+@pytest.fixture(scope="module")
+def stack(image, tmp_path_factory):
+    """The user's own running stack: dual-stack, with fixed addresses, limits and no logs."""
+    folder = tmp_path_factory.mktemp("stack")
+    (folder / "peers.conf").write_text("peer 172.31.9.3:8000 [fd00:db8:9::3]:8000\n")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+
+    def member(name, number):
+        addresses = {"ipv4_address": f"172.31.9.{number}", "ipv6_address": f"fd00:db8:9::{number}"}
+        return node(
+            *(image, name, "b=172.31.9.3"),
+            networks={"default": addresses},
+            volumes=["./peers.conf:/peers.conf:ro"],
+            logging={"driver": "none"},
+            labels={"app": PROJECT},
+            cpu_quota=80_000,
+        )
+
+    networks = {
+        "default": {"enable_ipv6": True, "ipam": {"config": [{"subnet": it} for it in SUBNETS]}}
+    }
+    client = node(image, "client", ports=[f"127.0.0.1:{port}:8000"], depends_on=["a", "b"])
+    services = {"a": member("a", 2), "b": member("b", 3), "client": client}
+    file = write(folder, services, networks=networks)
+    with own_stack(file):
+        yield file, port
+
+
+def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
+    file, port = stack
+
+    async def story():
+        async with harness.cluster(compose=file, client=Store) as cluster:
+            client, b = cluster.client("a"), cluster.address("b")
+            assert b.endswith(".3") and not b.startswith("172.31.9.")
+            await client.write("mine", 1)
+            assert await client.call(lambda _: get(f"localhost:{port}", "mine")) == 1
+            a = cast(Any, cluster._cluster).processes.containers["a"]
+            assert inside(a, "print(open('/peers.conf').read())").startswith(
+                f"peer {b}:8000 [fd72:"
+            )
+
+    asyncio.run(story())
+    assert get("172.31.9.3:8000", "mine") is None, "the user's stack got no write"
+
+
+@pytest.mark.parametrize("firewall", ["nft", "iptables"])
+def test_faults_apply_to_ipv6(stack, firewall):
+    a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
+    a, b = sorted((a, b))
+
+    def send(to, count=1):
+        """Sends datagrams from a to b over IPv6, and returns the number of those that arrived."""
+        counter = "print(open('/proc/net/snmp6').read().split('Udp6NoPorts')[1].split()[0])"
+        before = int(inside(b, counter))
+        inside(
+            a,
+            f"import socket; to = socket.getaddrinfo({to!r}, 9)[0][4]\n"
+            f"for _ in range({count}): socket.socket(10, 2).sendto(b'x', to)",
+        )
+        return int(inside(b, counter)) - before
+
+    async def story():
+        async with harness.cluster(
+            containers=f"app={PROJECT}", client=Store, firewall=firewall
+        ) as cluster:
+            network = cluster._cluster.network
+            table = inside(b, "print(open('/proc/net/if_inet6').read())")
+            local = next(it[:32] for it in table.splitlines() if it.startswith("fe80"))
+            local = socket.inet_ntop(socket.AF_INET6, bytes.fromhex(local)) + "%eth0"
+            assert (send("fd00:db8:9::3"), send(local)) == (1, 1)
+
+            await network.cut("test", {b: frozenset({a})})
+            assert (send("fd00:db8:9::3"), send(local)) == (0, 0)
+            assert (await network.dropped())[a, b] >= 2
+            assert await network.probe([(a, b), (b, a)], 1) == {(a, b): False, (b, a): True}
+            await network.cut("test", {})
+
+            # A cut of IPv4 alone must not look like a cut.
+            pid = docker("inspect", "--format", "{{.State.Pid}}", b).strip()
+            rule = [
+                "nsenter",
+                "-t",
+                pid,
+                "-n",
+                "iptables",
+                "-A",
+                "INPUT",
+                "-p",
+                "udp",
+                "-j",
+                "DROP",
+            ]
+            subprocess.run(rule, check=True)
+            assert await network.probe([(a, b)], 3) == {(a, b): True}
+            subprocess.run([it.replace("-A", "-D") for it in rule], check=True)
+
+            await network.shape("test", {(a, b): LinkBehaviour(loss=1.0)})
+            assert send("fd00:db8:9::3", 3) == 0
+            assert (await network.shaped())[a, b].lost >= 3
+            await network.shape("test", {(a, b): LinkBehaviour(duplicate=1.0)})
+            assert send("fd00:db8:9::3", 3) == 6
+            await network.cut("test", {b: frozenset({a})})
+        assert send("fd00:db8:9::3") == 1, "the rules are gone"
+
+    asyncio.run(story())
+    assert not left_over(), "although the containers have no logs"
+
+
+def test_a_running_container_keeps_its_own_limit(stack):
+    async def story():
+        async with harness.cluster(containers=f"app={PROJECT}", client=Store) as cluster:
+            name, nodes = cluster.nodes[0], cast(Any, cluster._cluster)
+            pid = (await nodes.processes.state(name)).pid
+            own = cgroups.group_of("cpu", pid)
+            quota = own / ("cpu.max" if cgroups.is_v2(own) else "cpu.cfs_quota_us")
+            before = Path(f"/proc/{pid}/cgroup").read_text(), quota.read_text()
+            assert before[1].startswith("80000")
+            await nodes.resources.limit(name, Limit(cpu=0.03, memory=64 << 20))
+            limited = cgroups.group_of("cpu", pid)
+            assert limited.is_relative_to(own)
+            assert (limited / quota.name).read_text().startswith("3000")
+        assert (Path(f"/proc/{pid}/cgroup").read_text(), quota.read_text()) == before
+        assert not list(own.glob("quorum-*"))
+
+    asyncio.run(story())
