@@ -1,4 +1,4 @@
-"""Installs Debian packages that tests need, if the user is root and has apt-get."""
+"""Installs the packages that tests need. Debian's packages need root and apt-get."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from functools import cache
 from pathlib import Path
 from tempfile import gettempdir
 
+from harness.core.errors import EnvironmentFailure
+from harness.runtime import programs
 from tests.conftest import CI, unavailable
 
 SYSTEMD = Path("/run/systemd/system")
@@ -28,6 +30,17 @@ def need_file(file: str, *packages: str) -> None:
     missing = _missing(file, packages)
     if missing:
         unavailable(missing)
+
+
+def need_programs(origin: str) -> Path:
+    """Installs a package as ``harness get`` does, and returns the folder with its programs.
+
+    If this is not possible, the test is skipped. Under CI, the test fails.
+    """
+    try:
+        return programs.get(origin) / "bin"
+    except EnvironmentFailure as error:
+        unavailable(str(error))
 
 
 @cache

@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
+CONDA = ("conda", "conda-forge")
+"""The two spellings of conda-forge in an origin."""
+
 
 @dataclass(frozen=True, slots=True)
 class Program:
@@ -15,9 +18,9 @@ class Program:
 
     Attributes:
         package: the Debian package that contains the program.
-        origin: where to get the program if it is not from Debian, such as ``crate:rnacos@0.8.8`` or
-            ``pypi:pysyncobj@0.3.17``. Then it is installed in the harness's cache, and ``name`` is
-            its path there.
+        origin: where to get the program if it is not from Debian, such as
+            ``conda:mongodb@8.0.23``, ``crate:rnacos@0.8.8`` or ``pypi:pysyncobj@0.3.17``. Then it
+            is installed in the harness's cache, and ``name`` is its path there.
         version: the arguments with which the program prints its version on the first line.
     """
 
@@ -47,7 +50,9 @@ class Program:
 def kept(origin: str) -> Path:
     """The folder in the harness's cache for a program with this ``origin``."""
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
-    return Path(cache, "quorum-harness", origin.partition(":")[2].replace("@", "-"))
+    registry, _, package = origin.partition(":")
+    subfolder = "conda" if registry in CONDA else ""
+    return Path(cache, "quorum-harness", subfolder, package.replace("@", "-"))
 
 
 @runtime_checkable
