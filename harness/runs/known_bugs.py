@@ -123,8 +123,10 @@ KNOWN_BUGS = (
         DOCUMENTED,
         "NATS JetStream acknowledges writes before they are on disk. A power loss loses them.",
         "https://jepsen.io/analyses/nats-2.12.1",
-        _run("nats", "power:all", "sync=default", intensity="calm", time_limit_s=60),
-        _run("nats", "power:all", intensity="calm", time_limit_s=60),
+        _run(
+            "nats", "power:all", "version=2.12.1", "sync=default", intensity="calm", time_limit_s=60
+        ),
+        _run("nats", "power:all", "version=2.12.1", intensity="calm", time_limit_s=60),
     ),
 )
 
