@@ -59,8 +59,8 @@ class ClientNetwork:
         asyncio.get_running_loop().add_reader(self._dns, self._answer_query)
 
     def set_names(self, names: Mapping[str, Sequence[str]]) -> None:
-        """Sets the names that clients can resolve, and lets clients reach their addresses."""
-        self._names = {name.lower(): addresses for name, addresses in names.items()}
+        """Sets the names (in lower case) that clients resolve. Their addresses become reachable."""
+        self._names = names
         for text in {it for addresses in names.values() for it in addresses} - self._reachable:
             address = ip_address(text)
             if address.version == 4:

@@ -18,8 +18,8 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from contextlib import ExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field
 
 from harness.agent import linux
 from harness.agent.client_network import request_socket
@@ -27,7 +27,7 @@ from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import HasDrivers
 from harness.core.tasks import shielded
-from harness.runtime import socket_redirect
+from harness.runtime import client_names, socket_redirect
 from harness.runtime.transport import HARNESS, Agent
 
 _SUPERVISOR = (
@@ -55,12 +55,19 @@ def is_wanted(request: Provision) -> bool:
 class ClientNetwork:
     """The network of the clients. Everything that ``loop`` runs or starts is in it."""
 
+    agent: Agent
     channel: socket.socket
     loop: asyncio.AbstractEventLoop
+    names: dict[str, Sequence[str]] = field(default_factory=dict)
 
     def new_socket(self) -> socket.socket:
         """A TCP socket in this network. May be called from any thread."""
         return _new_socket(self.channel)
+
+    async def add_names(self, names: Mapping[str, Sequence[str]]) -> None:
+        """Lets clients resolve these names and reach their addresses. Replaces older addresses."""
+        self.names.update((name.lower(), addresses) for name, addresses in names.items())
+        await self.agent.request("names", names=self.names)
 
 
 @asynccontextmanager
@@ -76,7 +83,6 @@ async def entered(
     can resolve, with their addresses. If this host cannot move a thread into another network,
     ``say`` receives the reason, and the block gets None.
     """
-    await agent.request("names", names=names)
     started: Future[asyncio.AbstractEventLoop] = Future()
     started.set_running_or_notify_cancel()
     stop: Future[None] = Future()
@@ -102,11 +108,16 @@ async def entered(
     thread.start()
     try:
         try:
-            network = ClientNetwork(channel, await asyncio.wrap_future(started))
+            network = ClientNetwork(agent, channel, await asyncio.wrap_future(started))
         except OSError as error:
             say(f"clients reach the nodes only at node.address(): {error.strerror}")
             network = None
-        yield network
+        with ExitStack() as stack:
+            if network is not None:
+                await network.add_names(names)
+                with network.new_socket() as inside:
+                    stack.enter_context(client_names.resolving(inside, network.names))
+            yield network
     finally:
         if not stop.done():
             stop.set_result(None)

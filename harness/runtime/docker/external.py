@@ -324,9 +324,6 @@ class ExternalProvisioner(Provisioner):
             self.members |= {it.name: it for it in processes.registered.values()}
             return clients.names_of(self.members.values(), processes.shared)
 
-        async def update_names() -> None:
-            await processes.agent.request("names", names=names())
-
         def address_of(name: str) -> str:
             return next(iter(self.members[name].networks.values()))[0]
 
@@ -336,7 +333,7 @@ class ExternalProvisioner(Provisioner):
         self.members = {it.name: it for it in found}
         network = await self.enter_clients(names())
         if network is not None:
-            processes.started = update_names
+            processes.started = lambda: network.add_names(names())
             await clients.forward_ports(
                 network, await self.published_ports(), address_of, self.stack
             )
