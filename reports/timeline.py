@@ -6,11 +6,12 @@ what the key could hold at each time.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from markupsafe import Markup
 
-from harness.core.operations import Operation
+from harness.core.operations import OR_PEER, Operation
 from harness.core.units import show_ms
 from harness.reports.counterexample import Counterexample, ShownOperation, decisive, segment_words
 from harness.reports.palette import fault_colour
@@ -168,6 +169,11 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
         picture.text("small", FIRST, 20 + 19.0 * len(example.faults), words)
 
 
+def _talks_to(nodes: Iterable[str]) -> str:
+    names = ", ".join(nodes)
+    return names if OR_PEER in names else f"talks to {names}"
+
+
 def _draw_rows(picture: Picture, bars: tuple[ShownOperation, ...], layout: _Layout) -> None:
     for process in layout.rows:
         y = layout.row_y(process)
@@ -176,7 +182,7 @@ def _draw_rows(picture: Picture, bars: tuple[ShownOperation, ...], layout: _Layo
         picture.line("row", LEFT, y, layout.start(mine[0]), y)
         picture.text("who", EDGE, y - 3 if nodes else y + 5, mine[0].who.removeprefix("the "))
         if nodes:
-            picture.text("small", EDGE, y + 13, shorten(f"talks to {', '.join(nodes)}", 18))
+            picture.text("small", EDGE, y + 13, shorten(_talks_to(nodes), 18))
 
 
 def _draw_edges(picture: Picture, example: Counterexample, layout: _Layout) -> None:

@@ -97,12 +97,16 @@ class Call:
     value: Value = None
 
 
+OR_PEER = " or a peer"
+"""Follows the name of a client's node if the client's driver chooses the node for each call."""
+
+
 @record
 class Completion:
     """What a client's ``invoke`` returns.
 
     Attributes:
-        node: the node that answered, if it is known.
+        node: the node that answered, if it is known. It may end with :data:`OR_PEER`.
         position: the revision or log index in the answer.
         error: why the call failed or has an unknown outcome, as text for the user.
     """

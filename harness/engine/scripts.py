@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
 
-from harness.core.operations import FIRST_FINAL, Call, Completion, History, Operation
+from harness.core.operations import FIRST_FINAL, OR_PEER, Call, Completion, History, Operation
 from harness.core.plan import Plan, Script, ScriptedCall
 from harness.core.protocols import Workload
 
@@ -29,7 +29,8 @@ def script_of(plan: Plan, history: History) -> Script:
             calls.append(ScriptedCall(thread, operation.start, operation.call))
         else:
             place = operation.process % len(plan.nodes)
-            final.append((operation.node or plan.nodes[place], operation.call))
+            node = (operation.node or plan.nodes[place]).removesuffix(OR_PEER)
+            final.append((node, operation.call))
     return Script(clients, tuple(calls), tuple(final))
 
 

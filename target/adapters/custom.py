@@ -25,6 +25,7 @@ from harness.target.adapters.readiness import (
     running_nodes,
 )
 from harness.target.adapters.user_client import (
+    MISTAKES,
     Instance,
     Node,
     UserClient,
@@ -100,6 +101,7 @@ class CustomTarget:
             raise UsageError("no client given: pass --client (harness new client NAME writes one)")
         self.name = options.name or self.name
         self.in_cluster_network = not options.host_network
+        self._needs_set_up = hasattr(self._client, "set_up_cluster")
         self._asks_program = isinstance(self._client, str)
         """Whether it is still unknown if the client program can name the leader."""
         if isinstance(self._client, type):
@@ -160,6 +162,8 @@ class CustomTarget:
         """
 
         async def problem() -> str:
+            if self._needs_set_up and (failed := await self._set_up(cluster)):
+                return failed
             running = await running_nodes(cluster)
             asked = await asyncio.gather(*(self._probe(cluster, it) for it in running))
             silent = [words for answered, words in asked if not answered]
@@ -169,6 +173,28 @@ class CustomTarget:
             return await self._leader_problem(cluster, running)
 
         await await_ready(problem, timeout_s)
+
+    async def _set_up(self, cluster: Cluster) -> str:
+        """Calls the client's ``set_up_cluster()`` at the first node. Returns what went wrong.
+
+        Raises:
+            UsageError: the client has a mistake.
+        """
+        assert isinstance(self._client, type)
+        node = cluster.nodes[0]
+        client = Instance(self._client, Node(node, cluster))
+        try:
+            await client.make()
+            await client.ask("set_up_cluster")
+        except Exception as error:  # the servers may still be starting
+            words = f"set_up_cluster() raised {type(error).__name__}: {error}"
+            if isinstance(error, MISTAKES):
+                raise UsageError(f"the client has a mistake: {words}") from None
+            return words + log_tail(cluster, node)
+        finally:
+            await client.close()
+        self._needs_set_up = False
+        return ""
 
     async def check_client(self, cluster: Cluster) -> None:
         """Checks what reads return for a key without a value.

@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError
-from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
+from harness.core.operations import ANSWERED, MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.values import freeze, thaw
 from harness.target.adapters.command_line import expand_client
 from harness.target.adapters.user_client import REFUSABLE, on_loop, plain
@@ -37,6 +37,7 @@ class ProgramClient:
         self._command = command
         self._cluster = cluster
         self._node = node
+        self._answering = node + OR_PEER if "{nodes:" in command else node
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
         self.answered = False
@@ -65,7 +66,7 @@ class ProgramClient:
             unknown = sent and call.f not in ("read", "snapshot")
             words = "timed out" if isinstance(error, TimeoutError) else str(error)
             outcome = Outcome.INFO if unknown else Outcome.FAIL
-            return Completion(outcome, error=words, node=self._node)
+            return Completion(outcome, error=words, node=self._answering)
 
     async def _start(self) -> asyncio.subprocess.Process:
         argv = expand_client(self._command, self._cluster, self._node)
@@ -93,17 +94,17 @@ class ProgramClient:
         self.answered = isinstance(answer, dict) and "unknown" not in answer
         match answer:
             case {"ok": value} if call == LEADER:
-                return Completion(Outcome.OK, freeze(value), node=self._node)
+                return Completion(Outcome.OK, freeze(value), node=self._answering)
             case {"ok": False} if call.f in REFUSABLE:
-                return Completion(Outcome.FAIL, error=MISMATCH, node=self._node)
+                return Completion(Outcome.FAIL, error=MISMATCH, node=self._answering)
             case {"ok": False} if call.f not in ANSWERED:
                 return Completion(Outcome.INFO, error=f"{call.f} returned false")
             case {"ok": value}:
-                return Completion(Outcome.OK, plain(freeze(value), call.f), node=self._node)
+                return Completion(Outcome.OK, plain(freeze(value), call.f), node=self._answering)
             case {"fail": words}:
-                return Completion(Outcome.FAIL, error=str(words), node=self._node)
+                return Completion(Outcome.FAIL, error=str(words), node=self._answering)
             case {"unknown": words}:
-                return Completion(Outcome.INFO, error=str(words), node=self._node)
+                return Completion(Outcome.INFO, error=str(words), node=self._answering)
         raise ValueError(f"not a valid answer: {json.dumps(answer)[:80]}")
 
     async def close(self) -> None:

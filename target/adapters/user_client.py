@@ -23,19 +23,19 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
-from socket import SOL_SOCKET, gaierror, socket
+from socket import gaierror, socket
 from typing import Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import Failed, UsageError
-from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
+from harness.core.operations import ANSWERED, MISMATCH, OR_PEER, Call, Completion, Outcome
+from harness.core.sockets import network_of
 from harness.core.values import Value, freeze, thaw
 
 T = TypeVar("T")
 
 CLOSE_S = 1.0
-_SO_NETNS_COOKIE = 71
 
 _WHOLE = re.compile(r"\s*(-?[0-9]+)(?:\.0*)?\s*")
 """Matches a whole number as stores and command lines print it, such as ``3`` or ``3.0``."""
@@ -77,6 +77,8 @@ class Node:
         self.name = name
         self.loop = client_loop(cluster)
         """The event loop in the cluster's network. None if clients use the host's network."""
+        self.answering = name
+        """The node that answers the client's calls, as it is recorded in the history."""
         self._cluster = cluster
         self._hosts: set[str] = set()
         """The hosts that :meth:`address` has returned."""
@@ -98,10 +100,12 @@ class Node:
     @property
     def cluster_url(self) -> str:
         """The hosts of all nodes, separated by commas. This node is the first."""
+        self.answering = self.name + OR_PEER
         return ",".join(self._members())
 
     def seeds(self, port: int) -> list[Address]:
         """The addresses of all nodes in the cluster's network. This node is the first."""
+        self.answering = self.name + OR_PEER
         return [Address(host, port) for host in self._members()]
 
     def _members(self) -> list[str]:
@@ -113,6 +117,12 @@ class Node:
             _private[self] = None
         addresses = dict(self._cluster.addresses)
         return [addresses.pop(self.name), *addresses.values()]
+
+    def note_connection(self, host: object) -> None:
+        """Records that the client connects to a host, for example after a redirect."""
+        addresses = self._cluster.addresses
+        if host != addresses[self.name] and host in addresses.values():
+            self.answering = self.name + OR_PEER
 
     def hides(self, host: object) -> bool:
         """Whether a host is the address of a node that the host's network cannot reach."""
@@ -198,7 +208,7 @@ class UserClient:
                 answer = await self._instance.call(call)
         except Failed as error:
             self.answered = True
-            return Completion(Outcome.FAIL, error=str(error), node=self._node.name)
+            return Completion(Outcome.FAIL, error=str(error), node=self._node.answering)
         except Exception as error:
             # A refused connection proves that nothing was sent only if the object is new, it tried
             # to connect once, and no client had an open connection to the same address. Otherwise
@@ -216,11 +226,11 @@ class UserClient:
         words = "timed out" if isinstance(error, TimeoutError) else words
         if isinstance(error, MISTAKES):
             self.mistake = words
-        return Completion(outcome, error=words, node=self._node.name)
+        return Completion(outcome, error=words, node=self._node.answering)
 
     def _answered(self, call: Call, answer: Any) -> Completion:
         self.answered = True
-        name = self._node.name
+        name = self._node.answering
         position = self._instance.position if self._instance is not None else None
         if call.f in REFUSABLE and (answer is False or (call.f == "acquire" and answer is None)):
             return Completion(Outcome.FAIL, error=MISMATCH, node=name)
@@ -483,6 +493,8 @@ def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
                 f"only nodes can reach {address[0]} from this thread: use node.address(PORT), or "
                 "create the connection and its threads in the client's __init__"
             )
+        if called is not None:
+            called.note_connection(address[0])
     if addresses is not None:
         with suppress(TypeError):  # a socket of the C class has no weak references
             _sockets[made] = repr(address)
@@ -490,20 +502,13 @@ def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
 
 def _is_on_host(made: socket) -> bool:
     """Whether a socket is in the host's network. False if the kernel is too old to tell."""
-    return _network_of(made) == _host_network() != b""
-
-
-def _network_of(made: socket) -> bytes:
-    try:
-        return made.getsockopt(SOL_SOCKET, _SO_NETNS_COOKIE, 8)
-    except OSError:
-        return b""
+    return network_of(made) == _host_network() != b""
 
 
 @cache
 def _host_network() -> bytes:
     with socket() as made:
-        return _network_of(made)
+        return network_of(made)
 
 
 def _open_connections() -> set[str]:

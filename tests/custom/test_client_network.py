@@ -111,7 +111,7 @@ async def every_way_works(cluster):
     assert await client.call(lambda _: [get(f"{it}:8000") for it in NODES]) == NODES
     assert await client.call(lambda _: in_thread(get, seeds[1])) == "n1"
     assert await client.call(lambda _: connect_in_c(*seeds[1])) == 0
-    program = f"import socket; socket.create_connection({tuple(seeds[2])}).close()"
+    program = "import socket; socket.create_connection(('n3', 8000)).close()"
     assert await client.call(lambda _: subprocess.call([sys.executable, "-c", program])) == 0
     # The same address works in both networks.
     address = await client.call(lambda node: node.address(8000))
@@ -152,6 +152,40 @@ def test_root_needs_no_seccomp_in_netns(monkeypatch):
         unavailable("this test needs root")
     monkeypatch.setattr(socket_redirect, "install_filter", without_seccomp)
     in_cluster(every_way_works)
+
+
+@pytest.mark.netns
+def test_a_name_of_netns_comes_before_the_hosts_file():
+    async def story(cluster):
+        await cluster._cluster.client_network.add_names({"LocalHost": [cluster.address("n2")]})
+        assert await cluster.client("n1").call(lambda _: get("localhost:8000")) == "n2"
+        assert socket.getaddrinfo("localhost", 1, socket.AF_INET)[0][4][0] == "127.0.0.1"
+
+    in_cluster(story)
+
+
+@pytest.mark.netns
+def test_the_history_does_not_claim_which_node_of_netns_answered_a_redirect(tmp_path):
+    need("netns")
+    options = {"nodes": 3, "runtime": "netns", "nemesis": "none", "time_limit": 1}
+    result = harness.run(server=SERVER, client=Store, out=tmp_path, **options)
+    assert result.valid, result.story
+    nodes = {it.node for it in result.history.operations if it.final}
+    assert nodes == {"n1 or a peer", "n2 or a peer", "n3"}
+
+
+@pytest.mark.netns
+def test_the_cluster_in_netns_is_set_up_once():
+    calls = []
+
+    class Founder(Store):
+        def set_up_cluster(self):
+            calls.append(self.node.name)
+            if len(calls) < 3:
+                raise ConnectionRefusedError
+
+    in_cluster(lambda cluster: cluster.heal(), client=Founder)
+    assert calls == ["n1"] * 3
 
 
 @pytest.mark.netns

@@ -16,7 +16,7 @@ from harness.checker.explain.durability import crashes_that_lost_data, only_lead
 from harness.checker.explain.lost import losses
 from harness.core.faults import FaultRecord
 from harness.core.findings import Severity, finding
-from harness.core.operations import Operation
+from harness.core.operations import OR_PEER, Operation
 from harness.core.reachability import isolations
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
@@ -42,7 +42,9 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
     found = [it for it in _leaders_in_partitions(record) if (it.node, it.end) not in crashed]
     lost = _lost(record, anomaly)
     fitting: Sequence[Operation] = [
-        item for item in lost if any(it.node == item.node and it.has(item) for it in found)
+        item
+        for item in lost
+        if any(it.node == _writer(record, item) and it.has(item) for it in found)
     ]
     if len(fitting) < MOST * len(lost):
         # Other nodes may have forwarded their clients' writes to that leader.
@@ -61,6 +63,14 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
         f"{who} and accepted writes during {first.fault.kind} {first.fault.id}. When it ended, the "
         f"writes that {first.node} had accepted were discarded.{again}{share}"
     )
+
+
+def _writer(record: RunRecord, write: Operation) -> str | None:
+    """The node that got a write. A driver that chooses the node sends it to the leader."""
+    if write.node is None or not write.node.endswith(OR_PEER):
+        return write.node
+    leaders = leaders_at(record, write.start)
+    return min(leaders, key=lambda it: it.start).node if leaders else None
 
 
 def not_on_disk(record: RunRecord, anomaly: Anomaly) -> str:
