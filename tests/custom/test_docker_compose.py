@@ -18,6 +18,7 @@ import harness
 from harness.agent import cgroups
 from harness.core.cluster import Limit, LinkBehaviour
 from harness.runtime.docker import compose
+from tests import audit
 from tests.cli.commands import harness as run_command
 from tests.custom.test_client_network import SCRIPT, Store, get
 
@@ -35,8 +36,9 @@ def inside(container, program):
 
 
 def left_over():
-    found = ("ps -aq", "network ls -q", "volume ls -q")
-    return "".join(docker(*it.split(), "--filter", "label=quorum-harness.run") for it in found)
+    """The containers, networks and volumes of the runs of this process."""
+    volumes = docker("volume", "ls", "--format", "{{.Labels}}").splitlines()
+    return [*audit.on_engine(os.getpid()), *(it for it in volumes if f'"pid":{os.getpid()},' in it)]
 
 
 def write(folder, services, **more):

@@ -71,6 +71,8 @@ def _task(name: str, services: Services) -> str:
             return "another service waits for its end"
     program, *subcommand = _program(service) or ("",)
     words = {*_words_in(name), *subcommand}
+    # Without an entry point of the service, the first word may be a subcommand of the image's.
+    words.update(() if service.get("entrypoint") else _last_command(service)[:1])
     if program.endswith("-sentinel") or "--sentinel" in _last_command(service):
         words.add("sentinel")
     # A word that all services with this image have is a part of the system's name.

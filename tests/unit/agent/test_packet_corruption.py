@@ -7,6 +7,7 @@ make the checksum wrong.
 from __future__ import annotations
 
 import random
+import socket
 import struct
 
 import pytest
@@ -68,6 +69,18 @@ def test_a_copy_is_valid_and_a_flipped_bit_is_not(
     changed = int.from_bytes(copy, "big") ^ int.from_bytes(wrong, "big")
     assert changed.bit_count() == 1
     assert wrong[:20] == copy[:20]
+
+
+@protocols
+@given(payload=st.binary(max_size=99), seed=st.integers(0, 99))
+def test_the_same_holds_for_ipv6(protocol: int, payload: bytes, seed: int) -> None:
+    segment = packet(protocol, payload, 7, partial=True).payload[20:]
+    header = struct.pack(">IHBB", 6 << 28, len(segment), protocol, 64) + bytes(range(32))
+    original = Packet(1, socket.AF_INET6, "", header + segment, True)
+    pseudo_header = header[8:] + struct.pack(">I3xB", len(segment), protocol)
+    copy, wrong = with_checksum(original), with_flipped_bit(original, random.Random(seed).random)
+    assert copy[:40] == wrong[:40] == header
+    assert simple_sum(pseudo_header + copy[40:]) == 0xFFFF != simple_sum(pseudo_header + wrong[40:])
 
 
 @protocols

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from harness.core.errors import UsageError
-from harness.runtime.docker import compose
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.runtime.docker import compose, subnets
 
 SHOP: dict[str, Any] = {
     "name": "shop",
@@ -57,6 +57,49 @@ def test_ports_of_nodes_do_not_conflict() -> None:
     assert "ports" not in for_run()["services"]["a"]
     assert for_run()["services"]["proxy"]["ports"] == ["80:80"]
     assert for_run(publish=True)["services"]["b"]["ports"] == ["127.0.0.1::8000"]
+
+
+def test_a_port_that_is_in_use_is_not_published_but_known_to_clients() -> None:
+    free = iter(["10.0.1.0/24", "10.0.2.0/24"])
+    assert compose.for_run(SHOP, "ab", {}, free, False, [80])["services"]["proxy"]["ports"] == []
+    assert compose.published_ports(SHOP) == {
+        8001: ("a", 8000),
+        8002: ("b", 8000),
+        80: ("proxy", 80),
+    }
+    ports = ["[::1]:1-2:11-12/tcp", "3:13/udp", "14", "127.0.0.1::15", {"target": 16}]
+    assert compose.published_ports({"services": {"x": {"ports": ports}}}) == {
+        1: ("x", 11),
+        2: ("x", 12),
+    }
+
+
+def test_a_dual_stack_network_gets_fixed_addresses_of_both_versions() -> None:
+    made = for_run(networks={"default": {"enable_ipv6": True}})
+    assert made["services"]["b"]["networks"]["default"] == {
+        "ipv4_address": "10.0.1.12",
+        "ipv6_address": "fd71:6872:0:1::c",
+    }
+
+
+def test_only_subnets_that_are_in_use_are_moved() -> None:
+    def network(subnet: str, **more: str) -> dict[str, Any]:
+        return {"ipam": {"config": [{"subnet": subnet}]}, **more}
+
+    command = "--peers 172.28.5.2:1,172.28.5.20:1,10.1.0.2:1 --version 1.172.28.5.2"
+    networks = {"x": network("172.28.0.0/16"), "y": network("10.1.0.0/24")}
+    networks["lan"] = network("192.168.0.0/24", driver="macvlan")
+    file = {"services": {"a": {"command": command}}, "networks": networks}
+    taken = ["172.28.7.0/24", "192.168.0.0/24", "10.192.0.0/12", "fd00::/64"]
+    moves = subnets.moves("run", compose.fixed_subnets(file), taken)
+    assert list(moves) == ["172.28.0.0/16"]
+    start = moves["172.28.0.0/16"].removesuffix(".0.0/16")
+    assert 208 <= int(start.removeprefix("10.")) < 224
+    moved = compose.with_moved_subnets(file, moves)
+    assert moved["services"]["a"]["command"] == command.replace("172.28", start, 2)
+    assert moved["networks"] == {**networks, "x": network(f"{start}.0.0/16")}
+    with pytest.raises(EnvironmentFailure, match="use a smaller subnet"):
+        subnets.moves("run", ["10.0.0.0/8"], taken)
 
 
 def test_the_original_file_is_not_changed() -> None:
