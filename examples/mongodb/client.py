@@ -1,0 +1,39 @@
+"""A client for a MongoDB replica set. It needs PyMongo (pip install pymongo).
+
+    harness run --nodes 3 --nemesis partition,kill,pause --client examples/mongodb/client.py \
+        --server 'mongod --replSet rs0 --bind_ip {address} --dbpath {data} --nounixsocket'
+"""
+
+from typing import Any
+
+from pymongo import MongoClient
+
+import harness
+
+
+class Store:
+    concerns = "w=majority&readConcernLevel=linearizable"
+
+    def __init__(self, node: harness.Node) -> None:
+        url = f"mongodb://{node.cluster_url}/?replicaSet=rs0&timeoutMS=4000&{self.concerns}"
+        self.node, self.keys = node, MongoClient[Any](url).test.keys
+        self.admin = MongoClient[Any](node.host, directConnection=True, timeoutMS=4000).admin
+
+    def set_up_cluster(self) -> None:
+        members = [{"_id": i, "host": str(it)} for i, it in enumerate(self.node.seeds(27017))]
+        fast = {"electionTimeoutMillis": 1000, "heartbeatIntervalMillis": 250}
+        self.admin.command("replSetInitiate", {"_id": "rs0", "members": members, "settings": fast})
+
+    def read(self, key: str) -> Any:
+        return (self.keys.find_one({"_id": key}) or {}).get("value")
+
+    def write(self, key: str, value: int) -> None:
+        # With $inc, MongoDB also replicates a write that repeats the current value.
+        self.keys.update_one({"_id": key}, {"$set": {"value": value}, "$inc": {"n": 1}}, True)
+
+    def leader(self) -> Any:
+        return self.admin.command("hello").get("primary")
+
+    def close(self) -> None:
+        self.keys.database.client.close()
+        self.admin.client.close()

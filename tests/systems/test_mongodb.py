@@ -1,0 +1,106 @@
+"""Tests MongoDB with its own driver, which discovers the members of the replica set."""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from harness.core.errors import EnvironmentFailure
+from harness.runtime import programs
+from tests.cli.commands import ROOT, RUNTIMES, command, environment, need
+from tests.conftest import unavailable
+from tests.custom.conftest import image  # noqa: F401
+from tests.custom.test_docker_compose import state_of
+from tests.ordinary_user import as_ordinary_user
+
+pytestmark = [pytest.mark.systems, pytest.mark.timeout(300)]
+
+EXAMPLE = ROOT / "examples/mongodb"
+LOST = re.compile(r"lost data: \d+ of \d+ acknowledged")
+
+
+@pytest.fixture(scope="module")
+def mongodb():
+    try:
+        return programs.get("conda:mongodb@8.0")
+    except EnvironmentFailure as error:
+        unavailable(str(error))
+
+
+def documented(file):
+    """The arguments of the command in an example's docstring."""
+    text = ast.get_docstring(ast.parse((EXAMPLE / file).read_text())) or ""
+    return shlex.split(text.partition("\n\n")[2])[1:]
+
+
+def run(arguments, mongodb, folder, *, ordinary=False):
+    (folder / "examples").symlink_to(ROOT / "examples")
+    folder.chmod(0o777)
+    words = command(*arguments, "--seed", "1")
+    done = subprocess.run(
+        as_ordinary_user(words, folder, mongodb.parent) if ordinary else words,
+        env={**environment(), "PATH": f"{mongodb}/bin:{os.environ['PATH']}"},
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert not ordinary or (folder / "runs").stat().st_uid != 0
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path):
+    need(runtime)
+    # In a short run with frequent faults, MongoDB would hardly ever have a primary.
+    more = ("--runtime", runtime, "--time-limit", "25", "--intensity", "calm")
+    arguments = [*documented("client.py"), *more]
+    code, output = run(arguments, mongodb, tmp_path, ordinary=runtime == "netns")
+    assert code == 0, output
+
+
+@pytest.mark.netns
+def test_in_netns_writes_to_the_primary_alone_are_lost(mongodb, tmp_path):
+    need("netns")
+    more = ("--runtime", "netns", "--time-limit", "10", "--test-count", "3")
+    code, output = run([*documented("weak.py"), *more], mongodb, tmp_path)
+    assert code == 1 and LOST.search(output), output
+
+
+BY_NAME = """
+import sys
+sys.path.insert(0, "examples/mongodb")
+from weak import Weak
+
+class ByName(Weak):
+    def set_up_cluster(self):
+        self.node.seeds = lambda port: [f"mongo{it}:{port}" for it in (1, 2, 3)]
+        super().set_up_cluster()
+"""
+
+
+@pytest.mark.docker
+def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image, tmp_path):  # noqa: F811
+    """The members know each other by the names of their services, and keep data in bind mounts."""
+    shop, services = tmp_path / "shop", {}
+    for name in ("mongo1", "mongo2", "mongo3"):
+        (shop / "data" / name).mkdir(parents=True)
+        services[name] = {
+            "image": image,
+            "command": "/mongodb/bin/mongod --replSet rs0 --bind_ip_all --dbpath /data",
+            "volumes": [f"./data/{name}:/data", f"{mongodb}:/mongodb:ro", "/usr/lib:/usr/lib:ro"],
+        }
+    (shop / "compose.yml").write_text(json.dumps({"services": services}))
+    (tmp_path / "by_name.py").write_text(BY_NAME)
+    before = state_of(shop)
+    arguments = ["run", "--compose", "shop/compose.yml", "--client", "by_name.py"]
+    arguments += ["--workload", "set", "--nemesis", "partition:leader", "--time-limit", "10"]
+    code, output = run([*arguments, "--test-count", "3"], mongodb, tmp_path, ordinary=True)
+    assert code == 1 and LOST.search(output), output
+    assert state_of(shop) == before
