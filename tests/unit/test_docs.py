@@ -93,7 +93,8 @@ def test_every_command_and_option_exists(name: str) -> None:
 @pytest.mark.parametrize("name", PAGES)
 def test_every_link_has_a_target(name: str) -> None:
     page = PAGES[name]
-    for target in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
+    prose = re.sub(r"^    .*", "", page.read_text(), flags=re.MULTILINE)
+    for target in re.findall(r"\]\(([^)\s]+)\)", prose):
         path, _, part = target.partition("#")
         if "://" in path:
             continue
