@@ -18,8 +18,6 @@ from harness.agent.netlink import CREATE, EXCLUSIVE, Netlink, attribute, nested
 BRIDGE = "br0"
 DEVICE = "eth0"
 PREFIX = 24
-_SUBNET = "10.77.0"
-BRIDGE_ADDRESS = f"{_SUBNET}.1"
 MAX_NODES = 200
 
 # Constants of linux/rtnetlink.h, linux/if_link.h, linux/veth.h, linux/if_addr.h and linux/if.h.
@@ -30,9 +28,9 @@ _IFA_ADDRESS, _IFA_LOCAL, _IFA_BROADCAST = 1, 2, 4
 _IFF_UP = 1
 
 
-def address(number: int) -> str:
+def address(number: int, subnet: int = 0) -> str:
     """The IP address of the node with this number. Numbers start at 1."""
-    return f"{_SUBNET}.{10 + number}"
+    return f"10.77.{subnet}.{10 + number}"
 
 
 class Bridge:
@@ -50,10 +48,15 @@ class Bridge:
         info = nested(_IFLA_LINKINFO, attribute(_IFLA_INFO_KIND, b"bridge\0"))
         body = _link_header(0) + _name(BRIDGE) + info
         self._netlink.request("creating a bridge", _RTM_NEWLINK, CREATE | EXCLUSIVE, body)
-        _set_address(self._netlink, BRIDGE, BRIDGE_ADDRESS)
         _bring_up(self._netlink, BRIDGE)
 
-    def add_node(self, number: int) -> int:
+    def join(self, subnet: int) -> str:
+        """Gives the bridge its own address in the nodes' subnet, and returns it."""
+        own = f"10.77.{subnet}.1"
+        _set_address(self._netlink, BRIDGE, own)
+        return own
+
+    def add_node(self, number: int, subnet: int = 0) -> int:
         """Creates a network namespace whose ``eth0`` is connected to the bridge.
 
         Returns:
@@ -78,7 +81,7 @@ class Bridge:
         _bring_up(self._netlink, port)
         with linux.in_netns(netns), closing(Netlink(socket.NETLINK_ROUTE)) as node:
             _bring_up(node, "lo")
-            _set_address(node, DEVICE, address(number))
+            _set_address(node, DEVICE, address(number, subnet))
             _bring_up(node, DEVICE)
         return netns
 

@@ -26,7 +26,7 @@ from harness.agent import (
     processes,
     rules,
 )
-from harness.agent.bridge import BRIDGE_ADDRESS, MAX_NODES, Bridge, address
+from harness.agent.bridge import MAX_NODES, Bridge, address
 from harness.agent.cgroups import PREFIX
 from harness.agent.client_network import ClientNetwork
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
@@ -173,16 +173,16 @@ class Agent:
         }
         return answer | {"lacks": abilities.why_unavailable()} if probe else answer
 
-    def _do_build(self, nodes: list[tuple[str, str]]) -> Answer:
+    def _do_build(self, nodes: list[tuple[str, str]], subnet: int = 0) -> Answer:
         if self._bridge is None:
             raise Refused("nodes can only be built by an agent that was started with 'cluster'")
         if self._machines or len(nodes) > MAX_NODES:
             raise Refused(f"nodes can be built only once, and at most {MAX_NODES}")
         for number, (node, home) in enumerate(nodes, start=1):
-            netns = self._bridge.add_node(number)
-            self._add(Machine(node, address(number), netns, Path(home)))
+            netns = self._bridge.add_node(number, subnet)
+            self._add(Machine(node, address(number, subnet), netns, Path(home)))
         addresses = {node: machine.address for node, machine in self._machines.items()}
-        return {"addresses": addresses, "hub": BRIDGE_ADDRESS}
+        return {"addresses": addresses, "hub": self._bridge.join(subnet)}
 
     def _do_register(self, node: str, init: int, address: str, home: str) -> None:
         if node in self._machines:

@@ -10,13 +10,12 @@ that it starts. The rest of the harness stays in the host's network.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import os
 import socket
 import subprocess
 import sys
 import threading
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
@@ -40,8 +39,8 @@ _END_S = 2.0
 _SUPERVISOR_END_S = 0.5
 """How long to wait for a supervisor's end. It stays longer if a library keeps a thread."""
 
-_supervisors: set[socket.socket] = set()
-"""The connections to the supervisors that still run."""
+_supervisors: dict[socket.socket, Collection[str]] = {}
+"""The connections to the supervisors that still run, each with the addresses of its cluster."""
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_supervisors.clear)
 
@@ -49,6 +48,11 @@ if hasattr(os, "register_at_fork"):
 def is_wanted(request: Provision) -> bool:
     """Whether the clients of a run should live in the cluster's network."""
     return isinstance(request.target, HasDrivers) and request.target.in_cluster_network
+
+
+def addresses_of_clients() -> set[str]:
+    """The addresses that clients of this process may still use, even if their cluster has ended."""
+    return {it for addresses in _supervisors.copy().values() for it in addresses}
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +98,7 @@ async def entered(
 
     def run() -> None:
         try:
-            _enter(channel, control)
+            _enter(channel, control, [it for some in names.values() for it in some])
         except OSError as error:
             started.set_exception(error)
         else:
@@ -129,7 +133,7 @@ def _new_socket(channel: socket.socket) -> socket.socket:
     return socket.socket(fileno=request_socket(channel, socket.AF_INET, socket.SOCK_STREAM))
 
 
-def _enter(channel: socket.socket, control: socket.socket) -> None:
+def _enter(channel: socket.socket, control: socket.socket, addresses: Collection[str]) -> None:
     """Moves the calling thread into the clients' network.
 
     Raises:
@@ -147,13 +151,15 @@ def _enter(channel: socket.socket, control: socket.socket) -> None:
     socket.send_fds(control, [b"."], [listener])
     os.close(listener)
     socket.send_fds(control, [b"."], [channel.fileno()])
-    _supervisors.add(control)
-    for earlier in _supervisors - {control}:
+    _supervisors[control] = addresses
+    for earlier in _supervisors.copy().keys() - {control}:
         with suppress(OSError):  # it has just ended
             socket.send_fds(earlier, [b"."], [channel.fileno()])
 
 
 def _enter_as_root(channel: socket.socket) -> None:
+    import fcntl  # Windows lacks it
+
     with _new_socket(channel) as inside:
         netns = fcntl.ioctl(inside, _GET_NETNS)
     try:
@@ -186,7 +192,7 @@ def _start_supervisor() -> tuple[socket.socket, threading.Thread]:
 
     def reap() -> None:
         process.wait()
-        _supervisors.discard(ours)
+        _supervisors.pop(ours, None)
         ours.close()
 
     reaper = threading.Thread(target=reap, name="supervisor", daemon=True)

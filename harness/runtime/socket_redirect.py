@@ -7,17 +7,17 @@ programs in any language.
 
 The supervisor is a process of its own, because a library may create a socket while it holds
 Python's global lock. It runs until the last thread with the filter has ended. Some libraries, such
-as gRPC, keep their threads after the cluster has ended. These threads then use the newest cluster,
-or the host's network if there is none.
+as gRPC, keep their threads after the cluster has ended. These threads then use the newest cluster.
+If there is none, they reach only the host's loopback, because they may still look for the nodes.
 """
 
 from __future__ import annotations
 
 import ctypes
 import errno
-import fcntl
 import os
 import platform
+import re
 import select
 import socket
 import struct
@@ -36,7 +36,7 @@ _ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
 _SET_FILTER, _KEEP_SPECULATION, _NEW_LISTENER = 1, 4, 8
 _NO_NEW_PRIVILEGES = 38
 _RECEIVE, _SEND, _ADD_FD = 0xC0502100, 0xC0182101, 0x40182103
-_CONTINUE, _AS_RESULT = 1, 2
+_AS_RESULT = 2
 _NOTIFICATION = struct.Struct("=Q24xi4xi4xi28x")
 """The id of a notification, and the first three arguments of its system call."""
 _RESPONSE = struct.Struct("=QqiI")
@@ -49,7 +49,7 @@ def install_filter() -> int:
     Raises:
         OSError: this host does not support it.
     """
-    version = tuple(int(it) for it in platform.release().replace("-", ".").split(".")[:2])
+    version = tuple(int(it) for it in re.findall(r"\d+", platform.release())[:2])
     if version < _OLDEST_KERNEL or platform.machine() not in _MACHINES:
         raise OSError(errno.ENOSYS, "this needs root, or Linux 5.14 on x86-64 or ARM64")
     architecture, socket_call, seccomp_call = _MACHINES[platform.machine()]
@@ -106,21 +106,29 @@ def supervise(control: socket.socket) -> None:
 
 
 def _answer(listener: int, channels: list[socket.socket]) -> None:
-    """Answers one call of socket(2). Removes the channels of agents that have ended."""
+    """Answers one call of socket(2)."""
+    import fcntl  # Windows lacks it
+
     received = fcntl.ioctl(listener, _RECEIVE, bytes(_NOTIFICATION.size))
     number, family, kind, protocol = _NOTIFICATION.unpack(received)
+    try:
+        created = _new_socket(channels, family, kind, protocol)
+        try:
+            addition = _ADDITION.pack(number, _AS_RESULT, created, 0, kind & os.O_CLOEXEC)
+            fcntl.ioctl(listener, _ADD_FD, addition)
+        finally:
+            os.close(created)
+    except OSError as error:
+        fcntl.ioctl(listener, _SEND, _RESPONSE.pack(number, 0, -(error.errno or 1), 0))
+
+
+def _new_socket(channels: list[socket.socket], family: int, kind: int, protocol: int) -> int:
+    """Gets a socket from the first agent that runs. Removes the channels of those that ended."""
     while channels:
         try:
-            created = request_socket(channels[0], family, kind, protocol)
-            try:
-                addition = _ADDITION.pack(number, _AS_RESULT, created, 0, kind & os.O_CLOEXEC)
-                fcntl.ioctl(listener, _ADD_FD, addition)
-            finally:
-                os.close(created)
+            return request_socket(channels[0], family, kind, protocol)
         except ConnectionError:
             channels.pop(0).close()
-            continue
-        except OSError as error:
-            fcntl.ioctl(listener, _SEND, _RESPONSE.pack(number, 0, -(error.errno or 1), 0))
-        return
-    fcntl.ioctl(listener, _SEND, _RESPONSE.pack(number, 0, 0, _CONTINUE))
+    with socket.socket(family, kind, protocol) as created:
+        created.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        return created.detach()

@@ -204,11 +204,21 @@ def test_a_thread_that_outlives_its_cluster_in_netns_keeps_working():
     async def story(cluster):
         ask = cluster.client("n1").call
         assert await ask(lambda node: pool.submit(get, node.seeds(8000)[0]).result()) == "n1"
+        for address in earlier:
+            refused = await ask(lambda _, to=address: connect_in_c(to, 8000))
+            assert refused == errno.ECONNREFUSED, "a late write must not reach the next cluster"
+        earlier.append(cluster.address("n1"))
 
+    def device():
+        with socket.socket() as made:
+            return made.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, 16)
+
+    earlier: list[str] = []
     with ThreadPoolExecutor(1) as pool, socket.create_server(("127.0.0.1", 0)) as on_host:
         for _ in range(2):
             in_cluster(story)
             assert pool.submit(connect_in_c, *on_host.getsockname()).result() == 0
+            assert pool.submit(device).result() == b"lo\0", "nothing leaves the host"
 
 
 @pytest.mark.netns

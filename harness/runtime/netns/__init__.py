@@ -20,6 +20,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.agent import bridge
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime import client_network, disks
@@ -142,7 +143,10 @@ class NetnsRuntime:
 async def _build(
     agent: Agent, request: Provision, homes: Sequence[tuple[str, str]]
 ) -> NetnsCluster:
-    built = await agent.request("build", nodes=homes)
+    # An earlier client may still try to send its write, and must not reach this cluster.
+    known = client_network.addresses_of_clients()
+    subnet = next((it for it in range(256) if bridge.address(1, it) not in known), 0)
+    built = await agent.request("build", nodes=homes, subnet=subnet)
     network = await prepare_network(agent, request, built["hub"], request.say)
     if request.disks:
         inside = {node: f"{home}/{disks.DATA}" for node, home in homes}
