@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import os
 import shutil
@@ -147,6 +148,25 @@ def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, 
     assert not left_over()
 
 
+def test_an_external_volume_is_copied_too(image, tmp_path):
+    def in_volume(command):
+        return docker("run", "--rm", "-v", f"{PROJECT}:/data", image, "sh", "-c", command)
+
+    async def story():
+        async with harness.cluster(compose=file, client=Store) as cluster:
+            b = cast(Any, cluster._cluster).processes.containers["b"]
+            assert docker("exec", b, "sh", "-c", "cat /data/x; echo run >/data/x") == "mine\n"
+
+    volumes = {"data": {"external": True, "name": PROJECT}}
+    file = write(tmp_path, {"b": node(image, "b", volumes=["data:/data"])}, volumes=volumes)
+    try:
+        in_volume("echo mine >/data/x")
+        asyncio.run(story())
+        assert in_volume("cat /data/x") == "mine\n"
+    finally:
+        docker("volume", "rm", PROJECT)
+
+
 SUBNETS = ("172.31.9.0/24", "fd00:db8:9::/64")
 
 
@@ -202,6 +222,11 @@ def test_faults_apply_to_ipv6(stack, firewall):
     a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
     a, b = sorted((a, b))
 
+    def connect(host):
+        with socket.socket(socket.AF_INET6) as made:
+            made.settimeout(20)
+            return made.connect_ex((host, 9))
+
     def send(to, count=1):
         """Sends datagrams from a to b over IPv6, and returns the number of those that arrived."""
         counter = "print(open('/proc/net/snmp6').read().split('Udp6NoPorts')[1].split()[0])"
@@ -222,6 +247,10 @@ def test_faults_apply_to_ipv6(stack, firewall):
             local = next(it[:32] for it in table.splitlines() if it.startswith("fe80"))
             local = socket.inet_ntop(socket.AF_INET6, bytes.fromhex(local)) + "%eth0"
             assert (send("fd00:db8:9::3"), send(local)) == (1, 1)
+
+            reach = cluster.client(a).call
+            assert await reach(lambda _: connect("fd00:db8:9::3")) == errno.ECONNREFUSED
+            assert await reach(lambda _: connect("fd00:db8:9::99")) == errno.ENETUNREACH
 
             await network.cut("test", {b: frozenset({a})})
             assert (send("fd00:db8:9::3"), send(local)) == (0, 0)

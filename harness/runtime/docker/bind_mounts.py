@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -32,6 +32,23 @@ class Source:
     """Whether a container may write to it."""
     seen_at: str
     """The path at which the agent sees it."""
+
+
+def bind_external_volumes(file: File, path_of: Callable[[str], str]) -> None:
+    """Turns the external volumes that a service may write to into bind mounts of their folders.
+
+    ``path_of`` returns the folder of a volume, or an empty text if it has none.
+    """
+    entries = [it for service in file["services"].values() for it in service.get("volumes") or ()]
+    written = {source for source, writable in map(_parsed, entries) if writable}
+    for key, volume in (file.get("volumes") or {}).items():
+        if key in written and (external := (volume or {}).get("external")):
+            name = external["name"] if isinstance(external, Mapping) else volume.get("name", key)
+            path = path_of(name)
+            if path and _mode(Path(path)) is not None:
+                file["volumes"][key] = {
+                    "driver_opts": {"type": "none", "o": "bind", "device": path}
+                }
 
 
 def sources(file: File, folder: Path) -> list[Source]:
@@ -112,16 +129,24 @@ def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bo
     for service in file["services"].values():
         entries = service.get("volumes") or []
         for index, entry in enumerate(entries):
+            source, writable = _parsed(entry)
             if isinstance(entry, Mapping):
                 if entry.get("type") == "bind":
-                    yield entry, "source", resolved(entry["source"]), not entry.get("read_only")
-            elif ":" in entry and entry.startswith(("/", ".", "~")):
-                source, _, *options = entry.split(":")
-                yield entries, index, resolved(source), "ro" not in ",".join(options).split(",")
+                    yield entry, "source", resolved(source), writable
+            elif source.startswith(("/", ".", "~")):
+                yield entries, index, resolved(source), writable
     for volume in (file.get("volumes") or {}).values():
         options = (volume or {}).get("driver_opts") or {}
         if {"bind", "rbind"} & {*str(options.get("o")).split(",")} and "device" in options:
             yield options, "device", resolved(options["device"]), True
+
+
+def _parsed(entry: Any) -> tuple[str, bool]:
+    """The source of an entry of ``volumes``, and whether it is writable. It may have no source."""
+    if isinstance(entry, Mapping):
+        return entry.get("source") or "", not entry.get("read_only")
+    source, *others = entry.split(":")
+    return source if others else "", "ro" not in ",".join(others[1:]).split(",")
 
 
 def _relative(path: Path) -> str:

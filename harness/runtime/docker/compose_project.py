@@ -56,6 +56,7 @@ class ComposeProvisioner(ExternalProvisioner):
     async def _start_agent_and_copy(self, file: compose.File, moves: Mapping[str, str]) -> None:
         """Starts the agent, and replaces the bind mounts in ``file`` by copies."""
         folder = (await self.calls(Path(self.external.compose).resolve)).parent
+        await self.calls(bind_mounts.bind_external_volumes, file, self.engine.volume_path)
         found = bind_mounts.sources(file, folder)
         if not found:
             await self.start_agent()

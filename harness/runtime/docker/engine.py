@@ -340,6 +340,15 @@ class Engine:
                 found.append(self.inspect(item["Id"]))
         return found
 
+    def volume_path(self, name: str) -> str:
+        """The folder of a volume on the engine's host. Empty if it is not a plain folder there."""
+        with _errors_named(f"inspecting volume {name}"):
+            found = self._api.inspect_volume(name)
+        options = found.get("Options") or {}
+        if found.get("Driver") != "local" or (options and "bind" not in options.get("o", "")):
+            return ""
+        return str(options.get("device") or found["Mountpoint"])
+
     def create_volume(self, name: str, labels: Mapping[str, str]) -> str:
         """Creates an empty volume, and returns its path on the engine's host."""
         with _errors_named(f"creating volume {name}"):
