@@ -55,6 +55,7 @@ class Machine:
             external.
         external: whether the node is a container that the harness did not create. Its first process
             is then the server, which the agent neither starts nor ends.
+        besides: its IPv4 addresses in further networks.
     """
 
     node: str
@@ -63,6 +64,7 @@ class Machine:
     home: Path
     init: int | None = None
     external: bool = False
+    besides: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -166,8 +166,8 @@ class Shaper:
         """Updates the helper and the firewall rules after addresses have changed."""
         self._senders = senders
         if self._rules is not None:
+            self._rules.senders = senders
             self.shape(self._links)
-            self._rules.move(senders)
 
     def remove(self) -> None:
         """Removes the firewall rules. This is only necessary in containers that continue to run."""

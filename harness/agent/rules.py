@@ -244,16 +244,15 @@ class Rules:
             ToolFailed: the tool failed.
         """
         self._tools, self._purpose = [tool], purpose
-        self._machines, self._senders = {it.node: it for it in nodes}, senders
-        self._verdicts: Mapping[Link, str] = {}
+        self._machines, self.senders = {it.node: it for it in nodes}, senders
+        """``senders`` may get new addresses, but the senders and their order stay the same."""
         self._earlier_counts: Counter[Link] = Counter()
         """The counts from network namespaces that no longer exist."""
         self._build([tool], self._machines.values())
 
     def set(self, verdicts: Mapping[Link, str]) -> None:
         """Applies a verdict to the packets of each given link. Packets on all other links pass."""
-        self._verdicts = verdicts
-        if len(self._tools) == 1 and uses_ipv6(self._senders):
+        if len(self._tools) == 1 and uses_ipv6(self.senders):
             added = self._tools[0].for_ipv6()
             self._build([added], self._machines.values())
             self._tools.append(added)
@@ -261,9 +260,9 @@ class Rules:
         for tool, machine in product(self._tools, self._machines.values()):
             chosen = [
                 (index, addresses, verdicts[sender, machine.node])
-                for index, sender in enumerate(self._senders)
+                for index, sender in enumerate(self.senders)
                 if (sender, machine.node) in verdicts
-                and (addresses := _of_version(tool.version, self._senders[sender]))
+                and (addresses := _of_version(tool.version, self.senders[sender]))
             ]
             text = tool.replace(self._purpose, chosen)
             commands.append(Command(tool.load_command, text, machine.netns))
@@ -271,7 +270,7 @@ class Rules:
 
     def counts(self) -> Counter[Link]:
         """The number of packets dropped or rejected on each link since this object was created."""
-        senders, tables = list(self._senders), list(product(self._tools, self._machines.values()))
+        senders, tables = list(self.senders), list(product(self._tools, self._machines.values()))
         printed = tools.run_all(
             Command(tool.list_command(self._purpose), netns=it.netns) for tool, it in tables
         )
@@ -284,7 +283,7 @@ class Rules:
     def reattach(self, machine: Machine) -> None:
         """Creates the tables or chains in a restarted container, which has a new namespace.
 
-        They are empty until the next call of :meth:`set` or :meth:`move`.
+        They are empty until the next call of :meth:`set`.
         """
         for link, packets in self.counts().items():
             if link[1] == machine.node:
@@ -292,20 +291,15 @@ class Rules:
         self._machines[machine.node] = machine
         self._build(self._tools, [machine])
 
-    def move(self, senders: Senders) -> None:
-        """Writes the rules again with new addresses. The senders and their order stay the same."""
-        self._senders = senders
-        self.set(self._verdicts)
-
     def remove(self) -> None:
         """Removes the rules. This is only necessary in containers that continue to run."""
         tools.run_all(
-            Command(tool.load_command, tool.remove(self._purpose, len(self._senders)), it.netns)
+            Command(tool.load_command, tool.remove(self._purpose, len(self.senders)), it.netns)
             for tool, it in product(self._tools, self._machines.values())
         )
 
     def _build(self, chosen: Iterable[Tool], machines: Iterable[Machine]) -> None:
         tools.run_all(
-            Command(tool.load_command, tool.build(self._purpose, len(self._senders)), it.netns)
+            Command(tool.load_command, tool.build(self._purpose, len(self.senders)), it.netns)
             for tool, it in product(chosen, machines)
         )

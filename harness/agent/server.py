@@ -24,14 +24,13 @@ from harness.agent import (
     linux,
     machines,
     processes,
-    rules,
 )
 from harness.agent.bridge import MAX_NODES, Bridge, address
 from harness.agent.cgroups import PREFIX
 from harness.agent.client_network import ClientNetwork
+from harness.agent.links import Links
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.probes import Probes
-from harness.agent.queueing import Shaper
 from harness.agent.tools import ToolFailed, log
 
 Answer: TypeAlias = dict[str, Any]
@@ -62,13 +61,8 @@ class Agent:
         self._bridge = bridge
         self._channel = channel
         self._machines: dict[str, Machine] = {}
-        self._addresses: dict[str, list[str]] = {}
-        """Node, or the name for all clients → the addresses that the harness has reported."""
-        self._senders: rules.Senders = {}
-        """The addresses that the firewall rules contain."""
         self._probes = Probes()
-        self._links: tuple[rules.Rules, Shaper] | None = None
-        """The firewall, and what shapes the links."""
+        self._links: Links | None = None
         self._clients: ClientNetwork | None = None
         self._disks: disks.Disks | None = None
         self._limits: limits.Limits | None = None
@@ -148,7 +142,7 @@ class Agent:
             os._exit(0)
 
     def _remove_rules(self) -> None:
-        for controls in self._links or ():
+        for controls in (self._links.firewall, self._links.shaper) if self._links else ():
             try:
                 controls.remove()
             except (ToolFailed, OSError) as error:
@@ -196,83 +190,57 @@ class Agent:
         network namespace without the agent's rules, and perhaps another address. The agent applies
         the current faults there before it answers the request.
         """
-        machine = Machine(node, address, linux.open_netns(server), Path("/"), external=True)
+        netns = linux.open_netns(server)
+        machine = Machine(node, address, netns, Path("/"), external=True, besides=tuple(besides))
         before = self._machines.get(node)
         if before is not None:
-            # A node that had one of these addresses is down. It gets others when it starts.
-            for own in self._addresses.values():
-                own[:] = [it for it in own if it not in (address, *besides)]
-            for controls in self._links or ():
-                controls.reattach(machine)
             self._probes.close(node)
-        self._add(machine, besides)
+        self._add(machine)
         if before is not None:
-            self._follow_addresses(always=True)
+            if self._links is not None:
+                self._links.reattach(machine)
             os.close(before.netns)
 
-    def _add(self, machine: Machine, besides: Sequence[str] = ()) -> None:
+    def _add(self, machine: Machine) -> None:
         self._machines[machine.node] = machine
-        self._addresses[machine.node] = [machine.address, *besides]
         self._probes.open(machine)
 
     # -- links -----------------------------------------------------------------------------------
 
-    def _current_senders(self) -> rules.Senders:
-        """All addresses of each sender. Those of IPv6 are read from the nodes."""
-        senders = {name: list(own) for name, own in self._addresses.items()}
-        for node, machine in self._machines.items():
-            found = machines.ipv6_addresses(machine)
-            senders[node] += [socket.inet_ntop(socket.AF_INET6, it.packed) for it in found]
-        return senders
-
-    def _follow_addresses(self, *, always: bool = False) -> None:
-        """Writes the firewall rules again if addresses have changed.
-
-        A node gets its link-local IPv6 address a moment after its start.
-        """
-        senders = self._current_senders()
-        if always or senders != self._senders:
-            for controls in self._links or ():
-                controls.move(senders)
-            self._senders = senders
-
     def _do_firewall(self, how: str, clients: str = "") -> Answer:
         if self._links is not None:
             raise Refused("the firewall exists already")
-        self._addresses[CLIENTS] = clients.split(",") if clients else []
-        nodes = list(self._machines.values())
-        senders = self._senders = self._current_senders()
-        ipv6 = rules.uses_ipv6(senders)
-        tool, others = rules.pick(rules.CUT, how, ipv6=ipv6)
-        self._links = rules.Rules(tool, rules.CUT, nodes, senders), Shaper(nodes, senders)
-        why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
-        return {"why": why + (f" ({others})" if others else "")}
+        self._links = Links(
+            list(self._machines.values()), how, clients.split(",") if clients else ()
+        )
+        return {"why": self._links.why}
 
-    def _link_controls(self) -> tuple[rules.Rules, Shaper]:
+    def _link_controls(self) -> Links:
         if self._links is None:
             raise Refused("there is no firewall yet: send the request 'firewall' first")
         return self._links
 
+    def _do_starting(self) -> None:
+        self._link_controls().update()
+
     def _do_cut(self, links: list[Link], rejected: Sequence[Link] = ()) -> None:
-        firewall, _ = self._link_controls()
-        self._follow_addresses()
+        controls = self._link_controls()
         verdicts = {self._link(*pair): "reject" for pair in rejected}
-        firewall.set(verdicts | {self._link(*pair): "drop" for pair in links})
+        controls.cut(verdicts | {self._link(*pair): "drop" for pair in links})
 
     def _do_dropped(self) -> Answer:
-        counts = self._link_controls()[0].counts()
+        counts = self._link_controls().firewall.counts()
         return {"links": [[*link, count] for link, count in sorted(counts.items())]}
 
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
-        _, shaper = self._link_controls()
-        self._follow_addresses()
-        shaper.shape({self._link(source, to): Behaviour(**how) for source, to, how in links})
+        controls = self._link_controls()
+        controls.shape({self._link(source, to): Behaviour(**how) for source, to, how in links})
 
     def _do_let_go(self, link: Link, packets: int | None) -> None:
-        self._link_controls()[1].release(self._link(*link), packets)
+        self._link_controls().shaper.release(self._link(*link), packets)
 
     def _do_shaped(self) -> Answer:
-        counts = self._link_controls()[1].counts()
+        counts = self._link_controls().shaper.counts()
         return {"links": [[*link, count] for link, count in counts.items()]}
 
     async def _do_probe(self, links: list[Link], timeout_s: float) -> Answer:

@@ -10,6 +10,7 @@ import shutil
 import socket
 import subprocess
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -217,6 +218,21 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     assert get("172.31.9.3:8000", "mine") is None, "the user's stack got no write"
 
 
+def send(sender, receiver, address, count=1):
+    """Sends datagrams from one container to another, and returns the number that arrived."""
+    counter = (
+        "v4 = open('/proc/net/snmp').read().split('Udp: ')[2].split()[1]; "
+        "print(int(v4) + int(open('/proc/net/snmp6').read().split('Udp6NoPorts')[1].split()[0]))"
+    )
+    before = int(inside(receiver, counter))
+    inside(
+        sender,
+        f"import socket; family, *_, to = socket.getaddrinfo({address!r}, 9)[0]\n"
+        f"for _ in range({count}): socket.socket(family, 2).sendto(b'x', to)",
+    )
+    return int(inside(receiver, counter)) - before
+
+
 @pytest.mark.parametrize("firewall", ["nft", "iptables"])
 def test_faults_apply_to_ipv6(stack, firewall):
     a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
@@ -227,16 +243,7 @@ def test_faults_apply_to_ipv6(stack, firewall):
             made.settimeout(20)
             return made.connect_ex((host, 9))
 
-    def send(to, count=1):
-        """Sends datagrams from a to b over IPv6, and returns the number of those that arrived."""
-        counter = "print(open('/proc/net/snmp6').read().split('Udp6NoPorts')[1].split()[0])"
-        before = int(inside(b, counter))
-        inside(
-            a,
-            f"import socket; to = socket.getaddrinfo({to!r}, 9)[0][4]\n"
-            f"for _ in range({count}): socket.socket(10, 2).sendto(b'x', to)",
-        )
-        return int(inside(b, counter)) - before
+    to_b = partial(send, a, b)
 
     async def story():
         async with harness.cluster(
@@ -246,14 +253,14 @@ def test_faults_apply_to_ipv6(stack, firewall):
             table = inside(b, "print(open('/proc/net/if_inet6').read())")
             local = next(it[:32] for it in table.splitlines() if it.startswith("fe80"))
             local = socket.inet_ntop(socket.AF_INET6, bytes.fromhex(local)) + "%eth0"
-            assert (send("fd00:db8:9::3"), send(local)) == (1, 1)
+            assert (to_b("fd00:db8:9::3"), to_b(local)) == (1, 1)
 
             reach = cluster.client(a).call
             assert await reach(lambda _: connect("fd00:db8:9::3")) == errno.ECONNREFUSED
             assert await reach(lambda _: connect("fd00:db8:9::99")) == errno.ENETUNREACH
 
             await network.cut("test", {b: frozenset({a})})
-            assert (send("fd00:db8:9::3"), send(local)) == (0, 0)
+            assert (to_b("fd00:db8:9::3"), to_b(local)) == (0, 0)
             assert (await network.dropped())[a, b] >= 2
             assert await network.probe([(a, b), (b, a)], 1) == {(a, b): False, (b, a): True}
             await network.cut("test", {})
@@ -278,15 +285,35 @@ def test_faults_apply_to_ipv6(stack, firewall):
             subprocess.run([it.replace("-A", "-D") for it in rule], check=True)
 
             await network.shape("test", {(a, b): LinkBehaviour(loss=1.0)})
-            assert send("fd00:db8:9::3", 3) == 0
+            assert to_b("fd00:db8:9::3", 3) == 0
             assert (await network.shaped())[a, b].lost >= 3
             await network.shape("test", {(a, b): LinkBehaviour(duplicate=1.0)})
-            assert send("fd00:db8:9::3", 3) == 6
+            assert to_b("fd00:db8:9::3", 3) == 6
             await network.cut("test", {b: frozenset({a})})
-        assert send("fd00:db8:9::3") == 1, "the rules are gone"
+        assert to_b("fd00:db8:9::3") == 1, "the rules are gone"
 
     asyncio.run(story())
     assert not left_over(), "although the containers have no logs"
+
+
+def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(stack):
+    async def story():
+        async with harness.cluster(containers=f"app={PROJECT}", client=Store) as cluster:
+            (a, b), nodes = cluster.nodes, cast(Any, cluster._cluster)
+            await nodes.network.cut("test", {b: frozenset({a})})
+            await cluster.kill(b)
+            start, arrived = nodes.processes.engine.start, list[int]()
+
+            def start_slowly(container):
+                start(container)
+                arrived.extend(send(b, a, it) for it in ("172.31.9.2", "fd00:db8:9::2"))
+
+            nodes.processes.engine.start = start_slowly
+            await cluster.start(b)
+            assert arrived == [0, 0]
+            assert (send(b, a, "172.31.9.2"), send(a, b, "172.31.9.3")) == (1, 0)
+
+    asyncio.run(story())
 
 
 def test_a_running_container_keeps_its_own_limit(stack):

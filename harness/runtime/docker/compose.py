@@ -328,15 +328,20 @@ def _network(
                 settings["aliases"] = [*settings.get("aliases", ()), service["container_name"]]
             service["networks"] = joined
             members.append((service, settings))
-    has_own_addresses = changed.get("ipam") or not _is_bridge(changed)
-    if has_own_addresses or any(_replicas(service) != 1 for service, _ in members):
+    if not _is_bridge(changed) or any(_replicas(service) != 1 for service, _ in members):
         return changed
-    pools = {"ipv4_address": next(free)}
-    if changed.get("enable_ipv6"):
-        pools["ipv6_address"] = subnets.for_ipv6(pools["ipv4_address"])
-    changed["ipam"] = {"config": [{"subnet": subnet} for subnet in pools.values()]}
-    for key, subnet in pools.items():
-        addresses = subnets.addresses(subnet, map(str, range(len(members)))).values()
-        for (_, settings), address in zip(members, addresses, strict=True):
-            settings[key] = address
+    ipam = changed["ipam"] = dict(changed.get("ipam") or {})
+    if not ipam.get("config") and ipam.get("driver", "default") == "default":
+        subnet = next(free)
+        ipv6 = [subnets.for_ipv6(subnet)] if changed.get("enable_ipv6") else []
+        ipam["config"] = [{"subnet": it} for it in (subnet, *ipv6)]
+    for pool in ipam.get("config") or ():
+        key = "ipv6_address" if ":" in pool.get("subnet", "") else "ipv4_address"
+        if "subnet" in pool and (key == "ipv4_address" or changed.get("enable_ipv6")):
+            taken = [pool.get("gateway"), *(pool.get("aux_addresses") or {}).values()]
+            taken += [settings.get(key) for _, settings in members]
+            lacking = [settings for _, settings in members if not settings.get(key)]
+            unused = subnets.unused_addresses(pool["subnet"], filter(None, taken))
+            for settings, address in zip(lacking, unused, strict=False):
+                settings[key] = address
     return changed

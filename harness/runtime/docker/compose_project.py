@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -26,7 +25,6 @@ class ComposeProvisioner(ExternalProvisioner):
     """The ports that the user's file publishes, with the names of their services."""
     images: dict[str, str] = field(default_factory=dict)
     """Node → its original image. Contains only nodes whose container was created again."""
-    recreating: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def start_containers(self) -> dict[str, str]:
         """Starts the agent and the services. Returns service → container."""
@@ -92,13 +90,12 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def recreate(self, node: str, new: bool) -> tuple[str, str]:
         """Lets Compose replace a node's container by one with another image. The volumes stay."""
-        async with self.recreating:
-            services = self.file["services"]
-            image = self.external.upgrade if new else self.images.get(node, "")
-            self.images.setdefault(node, services[node].get("image", ""))
-            services[node] = {**services[node], "image": image}
-            await self._up(node)
-            return (await self._services())[node], image
+        services = self.file["services"]
+        image = self.external.upgrade if new else self.images.get(node, "")
+        self.images.setdefault(node, services[node].get("image", ""))
+        services[node] = {**services[node], "image": image}
+        await self._up(node)
+        return (await self._services())[node], image
 
     async def explain(self, failure: NodeFailure) -> NodeFailure:
         """Also names the other services that have failed, because one may found the cluster."""

@@ -106,6 +106,8 @@ class ExternalProcesses:
     """Node → the status of its container when it was last registered with the agent."""
     starts: dict[str, int] = field(default_factory=dict)
     locks: dict[str, asyncio.Lock] = field(default_factory=dict)
+    starting: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Containers start one by one, because two that have no rules yet could cross a partition."""
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -165,9 +167,11 @@ class ExternalProcesses:
     async def start(self, node: str) -> None:
         async with self.locks[node]:
             if not (await self.inspect(node)).pid:
-                await self.calls(self.engine.start, self.containers[node])
-                self.starts[node] += 1
-                await self.inspect(node)
+                async with self.starting:
+                    await self.agent.request("starting")
+                    await self.calls(self.engine.start, self.containers[node])
+                    self.starts[node] += 1
+                    await self.inspect(node)
 
     async def kill(self, node: str) -> None:
         """Kills the container. The engine does not restart a container that is killed this way."""
@@ -197,7 +201,7 @@ class ExternalProcesses:
         return ProcessState(state, status.pid or None, self.starts.get(node, 1))
 
     async def change_version(self, node: str, *, new: bool) -> str:
-        async with self.locks[node]:
+        async with self.locks[node], self.starting:
             await self.save_log(node)
             self.containers[node], version = await self.recreate(node, new)
             self.starts[node] += 1

@@ -82,6 +82,15 @@ def addresses(subnet: str, nodes: Iterable[str]) -> dict[str, str]:
     return {node: str(network[_FIRST_NODE + index]) for index, node in enumerate(nodes)}
 
 
+def unused_addresses(subnet: str, taken: Iterable[str]) -> Iterator[str]:
+    """Addresses for containers in a subnet. The lowest ones are left to the engine if possible."""
+    network, used = ipaddress.ip_network(subnet, strict=False), {*map(ipaddress.ip_address, taken)}
+    numbers = range(2, min(network.num_addresses - 1, 1000))
+    for number in sorted(numbers, key=lambda it: it < _FIRST_NODE):
+        if network[number] not in used:
+            yield str(network[number])
+
+
 def host_routes(path: Path = ROUTES) -> tuple[str, ...]:
     """The subnets that this host has routes to, without the default route. Empty on hosts without
     ``/proc``."""

@@ -82,6 +82,16 @@ def test_a_dual_stack_network_gets_fixed_addresses_of_both_versions() -> None:
     }
 
 
+def test_services_get_fixed_addresses_in_a_subnet_of_the_file() -> None:
+    services = {name: {"networks": {"net": None}} for name in "abc"} | {
+        "d": {"networks": {"net": {"ipv4_address": "10.5.0.12"}}}
+    }
+    pool = {"subnet": "10.5.0.0/28", "gateway": "10.5.0.14"}
+    made = for_run(services=services, networks={"net": {"ipam": {"config": [pool]}}})
+    numbers = [it["networks"]["net"]["ipv4_address"][7:] for it in made["services"].values()]
+    assert numbers == ["11", "13", "2", "12"]
+
+
 def test_only_subnets_that_are_in_use_are_moved() -> None:
     def network(subnet: str, **more: str) -> dict[str, Any]:
         return {"ipam": {"config": [{"subnet": subnet}]}, **more}

@@ -1,0 +1,88 @@
+"""Keeps the faults of links in force while nodes restart and their addresses change.
+
+A container that the harness did not start gets a new network namespace with each start, without any
+rule and perhaps with other addresses. It runs for a moment before the agent hears of it. So while a
+link is cut, all nodes drop the packets from every address that a stopped node had.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping, Sequence
+
+from harness.agent import machines, rules
+from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
+from harness.agent.queueing import Shaper
+
+
+class Links:
+    """The firewall, and what shapes the links."""
+
+    def __init__(self, nodes: Sequence[Machine], how: str, clients: Sequence[str]) -> None:
+        """Prepares the firewall ``how``. ``clients`` are the addresses from which clients connect.
+
+        Raises:
+            ToolFailed: this firewall does not work here.
+        """
+        self._machines = {it.node: it for it in nodes}
+        self._addresses = {**{it.node: _addresses_of(it) for it in nodes}, CLIENTS: [*clients]}
+        """Each sender → its addresses. Those of a stopped node are the ones that it may get."""
+        self._senders = dict(self._addresses)
+        self._cuts: Mapping[Link, str] = {}
+        ipv6 = rules.uses_ipv6(self._senders)
+        tool, others = rules.pick(rules.CUT, how, ipv6=ipv6)
+        self.firewall = rules.Rules(tool, rules.CUT, nodes, self._senders)
+        self.shaper = Shaper(nodes, self._senders)
+        self.why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
+        self.why += f" ({others})" if others else ""
+
+    def cut(self, verdicts: Mapping[Link, str]) -> None:
+        """Drops or rejects the packets of these links, and of no others."""
+        self._cuts = verdicts
+        self.update()
+
+    def shape(self, links: Mapping[Link, Behaviour]) -> None:
+        """Sets the behaviour of these links, and removes it from all others."""
+        if self._current_senders(self._stopped()) != self._senders:
+            self.update()
+        self.shaper.shape(links)
+
+    def reattach(self, machine: Machine) -> None:
+        """Applies the current faults to a container that was restarted."""
+        self.firewall.reattach(machine)
+        self.shaper.reattach(machine)
+        self._machines[machine.node] = machine
+        # A stopped node has lost its addresses to this one, and may get those that this one had.
+        old, new = self._addresses[machine.node], _addresses_of(machine)
+        for node in self._stopped():
+            self._addresses[node] = [*{*self._addresses[node], *old} - {*new}]
+        self._senders = {}
+        self.update()
+
+    def update(self) -> None:
+        """Writes the rules for the current addresses and states of the nodes."""
+        stopped = self._stopped()
+        before, self._senders = self._senders, self._current_senders(stopped)
+        unknown = {(it, to): "drop" for it in stopped for to in self._machines if self._cuts}
+        self.firewall.senders = self._senders
+        self.firewall.set({**unknown, **self._cuts})
+        if self._senders != before:
+            self.shaper.move(self._senders)
+
+    def _stopped(self) -> list[str]:
+        """The external containers that have ended since the agent last heard of them."""
+        external = (it for it in self._machines.values() if it.external)
+        return [it.node for it in external if not machines.server_processes(it)]
+
+    def _current_senders(self, stopped: Sequence[str]) -> dict[str, list[str]]:
+        # A node gets its link-local IPv6 address only a moment after its start.
+        running = {n: _addresses_of(it) for n, it in self._machines.items() if n not in stopped}
+        self._addresses |= running
+        taken = {it for addresses in running.values() for it in addresses}
+        free = sorted({it for node in stopped for it in self._addresses[node]} - taken)
+        return self._addresses | dict.fromkeys(stopped, free)
+
+
+def _addresses_of(machine: Machine) -> list[str]:
+    ipv6 = (socket.inet_ntop(socket.AF_INET6, it.packed) for it in machines.ipv6_addresses(machine))
+    return [machine.address, *machine.besides, *ipv6]
