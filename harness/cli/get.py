@@ -22,7 +22,7 @@ def get_command(origins: tuple[str, ...]) -> int:
     are in the subfolder bin:
 
     \b
-    PATH=$(harness get conda:valkey-server@9)/bin:$PATH
+    export PATH="$(harness get conda:valkey-server@9)/bin:$PATH"
     harness run --server 'valkey-server --protected-mode no' --nodes 1 --client shop.py
     """
     for origin in origins:
