@@ -23,7 +23,7 @@ test: $(VENV)/.installed-dev
 tests: $(VENV)/.installed-dev
 	$(PYTEST) $(ARGS)
 
-# Tests with third-party servers and drivers (etcd, MariaDB, Redis, ZooKeeper) on real nodes.
+# Tests with third-party servers and drivers on real nodes.
 test-systems: $(VENV)/.installed-dev
 	$(PYTEST) -m systems $(ARGS)
 

@@ -6,25 +6,74 @@ They test third-party servers with their usual client libraries.
 from __future__ import annotations
 
 import ast
-import shlex
+import os
+import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import ROOT, RUNTIMES, harness_process, last_json, need
-from tests.packages import need_file
+from tests.cli.commands import ROOT, RUNTIMES, environment, need
+from tests.packages import need_file, need_programs
 
 pytestmark = [pytest.mark.systems, pytest.mark.timeout(240)]
 
 
-@pytest.mark.parametrize("runtime", RUNTIMES)
-def test_mariadb(runtime: str, tmp_path: Path) -> None:
+def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[int, str]:
+    """Runs the commands of an example's docstring in a shell, with more options for the last one.
+
+    Returns the exit code and the output.
+    """
     need(runtime)
+    text = ast.get_docstring(ast.parse((ROOT / "examples" / example / "client.py").read_text()))
+    commands = (text or "").partition("\n\n")[2]
+    for origin in re.findall(r"harness get ([^)]+)", commands):
+        need_programs(origin)
+    (folder / "examples").symlink_to(ROOT / "examples")
+    done = subprocess.run(
+        ["sh", "-c", f"{commands} --runtime {runtime} {more}"],
+        env={**environment(), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"},
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert not done.stderr, done.stdout + done.stderr
+    return done.returncode, " ".join(done.stdout.split())
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_mariadb_passes(runtime: str, tmp_path: Path) -> None:
     need_file("mariadbd", "mariadb-server-core")
-    (tmp_path / "examples").symlink_to(ROOT / "examples")
-    text = ast.get_docstring(ast.parse((ROOT / "examples/mariadb/client.py").read_text())) or ""
-    _, *command = shlex.split(text.partition("\n\n")[2])
-    more = ("--runtime", runtime, "--time-limit", "10", "--seed", "1", "--json")
-    done = harness_process(*command, *more, cwd=tmp_path)
-    assert last_json(done)["verdict"] == "valid", done.stdout + done.stderr
-    assert not done.stderr, "libraries keep their warnings to themselves"
+    code, output = run("mariadb", "--time-limit 10 --seed 1", tmp_path, runtime)
+    assert code == 0, output
+
+
+@pytest.mark.netns
+def test_in_netns_postgresql_passes(tmp_path: Path) -> None:
+    code, output = run("postgresql", "--time-limit 8 --seed 1", tmp_path)
+    assert code == 0, output
+
+
+@pytest.mark.netns
+def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
+    # More clients use more keys at once, so that the master that is cut off has one of them.
+    more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200 --seed 2 --test-count 4"
+    code, output = run("redis", more, tmp_path)
+    assert code == 1 and "lost data" in output, output
+
+
+@pytest.mark.netns
+def test_in_netns_etcd_passes_twice_in_one_process(tmp_path: Path) -> None:
+    # gRPC keeps its threads after the first run, but the second run has another network.
+    code, output = run("etcd", "--nemesis none --time-limit 2 --test-count 2", tmp_path)
+    assert code == 0, output
+
+
+@pytest.mark.netns
+def test_in_netns_a_log_in_nats_passes(tmp_path: Path) -> None:
+    need_file("nats-server", "nats-server")
+    # After a fault, the replicas of Debian's NATS 2.9 sometimes differ.
+    code, output = run("nats", "--nemesis none --time-limit 3", tmp_path)
+    assert code == 0, output
