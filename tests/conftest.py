@@ -67,4 +67,6 @@ class ByGroup(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types.
     """Assigns tests to processes by their :func:`group`."""
 
     def _split_scope(self, nodeid: str) -> str:
-        return group(nodeid)
+        # The tests of known bugs mostly wait, and do not look for leftovers.
+        waits = "test_museum.py" in nodeid and group(nodeid) == "netns"
+        return "museum" if waits else group(nodeid)

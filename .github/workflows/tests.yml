@@ -19,7 +19,8 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python-version }}
-      - run: sudo apt-get update && sudo apt-get install -y nftables iptables iproute2 libfaketime etcd-server redis-server libzookeeper-java mariadb-server-core
+      - run: sudo apt-get update && sudo apt-get install -y nftables iptables iproute2 libfaketime etcd-server redis-server libzookeeper-java mariadb-server-core nats-server user-mode-linux
+      - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run
 
   verdict:

@@ -1,5 +1,6 @@
 """A client for a MongoDB replica set. It needs PyMongo (pip install pymongo).
 
+    export PATH="$(harness get conda:mongodb@8.0)/bin:$PATH"
     harness run --nodes 3 --nemesis partition,kill,pause --client examples/mongodb/client.py \
         --server 'mongod --replSet rs0 --bind_ip {address} --dbpath {data} --nounixsocket'
 """

@@ -1,5 +1,6 @@
 """A client whose writes only the primary acknowledges. MongoDB loses some of them.
 
+    export PATH="$(harness get conda:mongodb@8.0)/bin:$PATH"
     harness run --nodes 3 --nemesis partition:leader --client examples/mongodb/weak.py \
         --server 'mongod --replSet rs0 --bind_ip {address} --dbpath {data} --nounixsocket' \
         --workload set

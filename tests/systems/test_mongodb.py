@@ -11,13 +11,11 @@ import subprocess
 
 import pytest
 
-from harness.core.errors import EnvironmentFailure
-from harness.runtime import programs
 from tests.cli.commands import ROOT, RUNTIMES, command, environment, need
-from tests.conftest import unavailable
 from tests.custom.conftest import image  # noqa: F401
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
+from tests.packages import need_programs
 
 pytestmark = [pytest.mark.systems, pytest.mark.timeout(300)]
 
@@ -27,16 +25,13 @@ LOST = re.compile(r"lost data: \d+ of \d+ acknowledged")
 
 @pytest.fixture(scope="module")
 def mongodb():
-    try:
-        return programs.get("conda:mongodb@8.0")
-    except EnvironmentFailure as error:
-        unavailable(str(error))
+    return need_programs("conda:mongodb@8.0").parent
 
 
 def documented(file):
     """The arguments of the command in an example's docstring."""
     text = ast.get_docstring(ast.parse((EXAMPLE / file).read_text())) or ""
-    return shlex.split(text.partition("\n\n")[2])[1:]
+    return shlex.split(text[text.index("harness run") :])[1:]
 
 
 def run(arguments, mongodb, folder, *, ordinary=False):

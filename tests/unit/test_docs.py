@@ -78,6 +78,16 @@ def test_the_hypothesis_example_finds_a_violation() -> None:
         settings.load_profile(before)
 
 
+def test_the_examples_of_clients_show_the_tested_commands_and_code() -> None:
+    sections = PAGES["clients.md"].read_text().split("\n### ")[1:]
+    assert len(sections) == len(list(ROOT.glob("examples/*/client.py"))) - 1  # all except the store
+    for section in sections:
+        path = re.findall(r"\.\./(examples/\w+/client\.py)", section)[0]
+        tested = [line.strip() for line in (ROOT / path).read_text().splitlines()]
+        shown = re.findall(r"^    +(.+)", section, re.MULTILINE)
+        assert shown and not [line for line in shown if line not in tested]
+
+
 @pytest.mark.parametrize("name", PAGES)
 def test_every_command_and_option_exists(name: str) -> None:
     text = PAGES[name].read_text()
