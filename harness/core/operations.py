@@ -98,7 +98,7 @@ class Call:
 
 
 OR_PEER = " or a peer"
-"""Follows the name of a client's node if the client's driver chooses the node for each call."""
+"""Follows the name of a client's node if another node may have answered, as with many drivers."""
 
 
 @record

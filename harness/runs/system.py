@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.protocols import Containers, HasChoices, Target, TargetOptions
 from harness.engine.fresh_keys import with_fresh_keys
+from harness.engine.moving_nodes import FollowingClient
 from harness.runs import plugins
 from harness.target.adapters.command_line import words_of
 
@@ -50,7 +52,8 @@ def make_target(spec: RunSpec) -> Target:
         external = Containers(spec.compose, spec.containers, spec.upgrade)
         made.containers = external  # type: ignore[attr-defined]
         # A volume or a running container may still hold the data of an earlier run.
-        made.client = with_fresh_keys(made.client)  # type: ignore[method-assign, assignment]
+        client = with_fresh_keys(partial(FollowingClient, made.client))
+        made.client = client  # type: ignore[method-assign, assignment]
     return made
 
 

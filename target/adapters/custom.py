@@ -112,8 +112,8 @@ class CustomTarget:
                 self.statuses = self._statuses
         self._no_value = NO_VALUE.get(options.workload, ())
         self._leader_calls: dict[str, asyncio.Task[Any]] = {}
-        self._leader_programs: dict[str, ProgramClient] = {}
-        """The programs that name the leader. They keep running, because they may start slowly."""
+        self._leader_programs: dict[tuple[str, str], ProgramClient] = {}
+        """(node, address) → a program that names the leader. It stays, as it may start slowly."""
         self._tokens: dict[Value, Any] = {}
         self._unknown_leaders: set[str] = set()
         """Answers of ``leader()`` that do not name a node."""
@@ -297,9 +297,10 @@ class CustomTarget:
 
     async def _ask_leader(self, cluster: Cluster, node: str) -> Any:
         if isinstance(self._client, str):
-            if node not in self._leader_programs:
-                self._leader_programs[node] = ProgramClient(self._client, cluster, node)
-            done = await self._leader_programs[node].invoke(LEADER, LEADER_S)
+            key = node, cluster.addresses[node]
+            if key not in self._leader_programs:
+                self._leader_programs[key] = ProgramClient(self._client, cluster, node)
+            done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
             return done.value
         client = Instance(self._client, Node(node, cluster))
