@@ -8,33 +8,48 @@ link is cut, all nodes drop the packets from every address that a stopped node h
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from harness.agent import machines, rules
-from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
+from harness.agent.machines import Behaviour, Link, Machine
 from harness.agent.queueing import Shaper
+
+OBSERVERS = "the observers"
+"""The name that stands for all services that watch the nodes, such as Redis Sentinels."""
+
+
+def in_minority(nodes: Sequence[str], cuts: Collection[Link]) -> list[str]:
+    """The nodes that receive from no majority. If half of them remain, the first node loses."""
+    found = []
+    for to in nodes:
+        heard = [it for it in nodes if (it, to) not in cuts]
+        if 2 * len(heard) < len(nodes) + (1 if nodes[0] in heard else 0):
+            found.append(to)
+    return found
 
 
 class Links:
     """The firewall, and what shapes the links."""
 
-    def __init__(self, nodes: Sequence[Machine], how: str, clients: Sequence[str]) -> None:
-        """Prepares the firewall ``how``. ``clients`` are the addresses from which clients connect.
+    def __init__(self, nodes: Sequence[Machine], how: str, others: Mapping[str, list[str]]) -> None:
+        """Prepares the firewall ``how``. ``others`` has the addresses of clients and observers.
+
+        Observers stay with the majority in a partition.
 
         Raises:
             ToolFailed: this firewall does not work here.
         """
         self._machines = {it.node: it for it in nodes}
-        self._addresses = {**{it.node: _addresses_of(it) for it in nodes}, CLIENTS: [*clients]}
+        self._addresses = {**{it.node: _addresses_of(it) for it in nodes}, **others}
         """Each sender → its addresses. Those of a stopped node are the ones that it may get."""
         self._senders = dict(self._addresses)
         self._cuts: Mapping[Link, str] = {}
         ipv6 = rules.uses_ipv6(self._senders)
-        tool, others = rules.pick(rules.CUT, how, ipv6=ipv6)
+        tool, reasons = rules.pick(rules.CUT, how, ipv6=ipv6)
         self.firewall = rules.Rules(tool, rules.CUT, nodes, self._senders)
         self.shaper = Shaper(nodes, self._senders)
         self.why = f"{tool.name} in each node" + (", for IPv4 and IPv6" if ipv6 else "")
-        self.why += f" ({others})" if others else ""
+        self.why += f" ({reasons})" if reasons else ""
 
     def cut(self, verdicts: Mapping[Link, str]) -> None:
         """Drops or rejects the packets of these links, and of no others."""
@@ -65,7 +80,8 @@ class Links:
         before, self._senders = self._senders, self._current_senders(stopped)
         unknown = {(it, to): "drop" for it in stopped for to in self._machines if self._cuts}
         self.firewall.senders = self._senders
-        self.firewall.set({**unknown, **self._cuts})
+        unseen = {(OBSERVERS, it): "drop" for it in in_minority(list(self._machines), self._cuts)}
+        self.firewall.set({**unknown, **unseen, **self._cuts})
         if self._senders != before:
             self.shaper.move(self._senders)
 

@@ -28,7 +28,7 @@ from harness.agent import (
 from harness.agent.bridge import MAX_NODES, Bridge, address
 from harness.agent.cgroups import PREFIX
 from harness.agent.client_network import ClientNetwork
-from harness.agent.links import Links
+from harness.agent.links import OBSERVERS, Links
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.probes import Probes
 from harness.agent.tools import ToolFailed, log
@@ -207,12 +207,11 @@ class Agent:
 
     # -- links -----------------------------------------------------------------------------------
 
-    def _do_firewall(self, how: str, clients: str = "") -> Answer:
+    def _do_firewall(self, how: str, clients: str = "", observers: Sequence[str] = ()) -> Answer:
         if self._links is not None:
             raise Refused("the firewall exists already")
-        self._links = Links(
-            list(self._machines.values()), how, clients.split(",") if clients else ()
-        )
+        others = {CLIENTS: clients.split(",") if clients else [], OBSERVERS: [*observers]}
+        self._links = Links(list(self._machines.values()), how, others)
         return {"why": self._links.why}
 
     def _link_controls(self) -> Links:
@@ -230,7 +229,11 @@ class Agent:
 
     def _do_dropped(self) -> Answer:
         counts = self._link_controls().firewall.counts()
-        return {"links": [[*link, count] for link, count in sorted(counts.items())]}
+        return {
+            "links": [
+                [*link, count] for link, count in sorted(counts.items()) if link[0] != OBSERVERS
+            ]
+        }
 
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
         controls = self._link_controls()

@@ -205,17 +205,25 @@ class Network:
 
 
 async def prepare_network(
-    agent: Agent, request: Provision, clients: str, say: Callable[[str], None]
+    agent: Agent,
+    request: Provision,
+    clients: str,
+    say: Callable[[str], None],
+    observers: Sequence[str] = (),
 ) -> Network:
     """Sets up the firewall, and returns the object that controls the nodes' network.
 
     ``clients`` are the addresses from which clients connect, separated by commas. ``say`` receives
-    a line that names the firewall.
+    a line that names the firewall. ``observers`` are the addresses of services that stay with the
+    majority in a partition.
 
     Raises:
         EnvironmentFailure: the firewall cannot be used here.
     """
-    answer = await agent.request("firewall", how=request.firewall, clients=clients)
+    more = {"observers": observers} if observers else {}
+    answer = await agent.request(
+        "firewall", ANSWER_S, how=request.firewall, clients=clients, **more
+    )
     say(f"firewall: {answer['why']}")
     return Network(agent, request.nodes)
 

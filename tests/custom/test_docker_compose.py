@@ -19,6 +19,7 @@ import pytest
 import harness
 from harness.agent import cgroups
 from harness.core.cluster import Limit, LinkBehaviour
+from harness.core.operations import Call
 from harness.runtime.docker import compose
 from tests import audit
 from tests.cli.commands import harness as run_command
@@ -147,6 +148,48 @@ def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, 
     assert "Service init ended with exit code 1" in str(raised.value)
     assert "The nodes are b c. Choose others with --nodes." in str(raised.value)
     assert not left_over()
+
+
+def test_sentinels_stay_with_the_majority(image, tmp_path):
+    file = write(tmp_path, {it: node(image, it) for it in ("a", "b", "sentinel")})
+
+    async def story():
+        async with harness.cluster(compose=file, client=Store) as cluster:
+            found = cast(Any, cluster._cluster).processes.containers
+            await cluster.partition(["a"], ["b"])
+            assert [send(found["sentinel"], found[it], it) for it in "ab"] == [0, 1]
+            await cluster.partition()
+            assert send(found["sentinel"], found["a"], "a") == 1
+
+    asyncio.run(story())
+
+
+def test_clients_stay_with_their_node_if_running_containers_swap_addresses(image, tmp_path):
+    class Named:
+        def __init__(self, node):
+            self.address = node.address(8000)
+
+        def read(self, key):
+            return get(self.address)
+
+        def write(self, key, value): ...
+
+    async def story():
+        async with harness.cluster(containers="app=swapping", client=Named) as cluster:
+            low, high = sorted(cluster.nodes, key=cluster.address)
+            address = cluster.address(low)
+            client = cluster._context.target.client(cluster._cluster, low, 0)
+            name = (await client.invoke(Call("read", "k"), 20)).value
+            await asyncio.gather(cluster.kill(low), cluster.kill(high))
+            await cluster.start(high)
+            assert cluster.address(high) == address
+            assert "has its address now" in ((await client.invoke(Call("read"), 20)).error or "")
+            await cluster.heal()
+            assert (await client.invoke(Call("read", "k"), 20)).value == name
+            await client.close()
+
+    with own_stack(write(tmp_path, {it: node(image, it, labels=["app=swapping"]) for it in "ab"})):
+        asyncio.run(story())
 
 
 def test_an_external_volume_is_copied_too(image, tmp_path):

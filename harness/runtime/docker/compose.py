@@ -331,11 +331,14 @@ def _network(
     if not _is_bridge(changed) or any(_replicas(service) != 1 for service, _ in members):
         return changed
     ipam = changed["ipam"] = dict(changed.get("ipam") or {})
-    if not ipam.get("config") and ipam.get("driver", "default") == "default":
-        subnet = next(free)
-        ipv6 = [subnets.for_ipv6(subnet)] if changed.get("enable_ipv6") else []
-        ipam["config"] = [{"subnet": it} for it in (subnet, *ipv6)]
-    for pool in ipam.get("config") or ():
+    pools = ipam["config"] = list(ipam.get("config") or ())
+    if ipam.get("driver", "default") == "default":
+        versions = {6 if ":" in pool.get("subnet", "") else 4 for pool in pools}
+        subnet = "" if 4 in versions else next(free)
+        pools += [{"subnet": subnet}] if subnet else []
+        if changed.get("enable_ipv6") and 6 not in versions:
+            pools.append({"subnet": subnets.for_ipv6(subnet or next(free))})
+    for pool in pools:
         key = "ipv6_address" if ":" in pool.get("subnet", "") else "ipv4_address"
         if "subnet" in pool and (key == "ipv4_address" or changed.get("enable_ipv6")):
             taken = [pool.get("gateway"), *(pool.get("aux_addresses") or {}).values()]

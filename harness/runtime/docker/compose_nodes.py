@@ -16,10 +16,11 @@ from typing import Any, TypeAlias
 
 Services: TypeAlias = Mapping[str, Mapping[str, Any]]
 
+_SENTINEL = "it is a Sentinel"
 _TASKS = {
     "it prepares the cluster": "init initializer setup bootstrap configure migrate migration",
     "it is a client": "load loadgen generator bench benchmark workload client cli tester",
-    "it is a Sentinel": "sentinel",
+    _SENTINEL: "sentinel",
     "it monitors the cluster": "exporter",
 }
 """A reason → the words that show it in the name of a service, or in a subcommand."""
@@ -56,6 +57,11 @@ def choose(services: Services) -> Choice:
         nodes, why = [it for it in services if not reasons[it]], "no servers share an image"
     others = [f"not {it} ({reasons[it] or 'another image'})" for it in services if it not in nodes]
     return Choice(tuple(nodes), "; ".join([why, *others]))
+
+
+def sentinels(services: Services) -> list[str]:
+    """The services that are Redis Sentinels."""
+    return [name for name in services if _task(name, services) == _SENTINEL]
 
 
 def _task(name: str, services: Services) -> str:

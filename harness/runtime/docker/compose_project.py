@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.agent.machines import listening_ports
-from harness.core.errors import NodeFailure
+from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.runtime.docker import bind_mounts, clients, compose, subnets
+from harness.runtime.docker.compose_nodes import sentinels
+from harness.runtime.docker.engine import SERVICE, ContainerStatus
 from harness.runtime.docker.external import ExternalProvisioner, log_of
 from harness.runtime.docker.owner import RUN
-
-_SERVICE = "com.docker.compose.service"
 
 
 @dataclass(slots=True)
@@ -44,7 +44,14 @@ class ComposeProvisioner(ExternalProvisioner):
         free = subnets.candidates(run_id, [*taken, *compose.fixed_subnets(file)])
         labels = self.labels("service")
         self.file = compose.for_run(file, self.request.nodes, labels, free, self.publish, used)
-        await self._up()
+        try:
+            await self._up()
+        except EnvironmentFailure as error:
+            # Compose names a container that is not healthy only by its id.
+            words = str(error)
+            for service, container in (await self._services()).items():
+                words = words.replace(container[:12], service)
+            raise EnvironmentFailure(words) from None
         services = await self._services()
         for node in self.request.nodes:
             if node not in services:
@@ -78,7 +85,16 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def _services(self) -> dict[str, str]:
         found = await self.calls(self.engine.containers, f"{RUN}={self.request.run_id}")
-        return {it.labels[_SERVICE]: it.id for it in found if _SERVICE in it.labels}
+        return {it.labels[SERVICE]: it.id for it in found if SERVICE in it.labels}
+
+    async def observers(self) -> Sequence[ContainerStatus]:
+        """The Sentinels. If they could always reach the master, no partition would replace it."""
+        found = await self._services()
+        names = sentinels(self.file["services"])
+        names = [it for it in names if it in found and it not in self.request.nodes]
+        if names:
+            self.say(f"in partitions, the Sentinels {' '.join(names)} stay with the majority")
+        return [await self.calls(self.engine.inspect, found[it]) for it in names]
 
     async def published_ports(self) -> clients.Ports:
         names = {}

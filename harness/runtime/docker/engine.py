@@ -21,6 +21,9 @@ from harness.core.errors import EnvironmentFailure
 if TYPE_CHECKING:
     from docker import DockerClient
 
+SERVICE = "com.docker.compose.service"
+"""The label with the name of a container's service."""
+
 _TIMEOUT_S = 30
 """The time limit of a single call. A busy engine needs a few seconds to start a container."""
 
@@ -395,6 +398,7 @@ class Engine:
         networks, config = settings.get("Networks") or {}, found.get("Config") or {}
         own = str(found["Name"]).lstrip("/")
         host = ".".join(filter(None, (config.get("Hostname"), config.get("Domainname"))))
+        known = own, host, config.get("Hostname"), (config.get("Labels") or {}).get(SERVICE)
         return ContainerStatus(
             found["Id"],
             own,
@@ -418,7 +422,7 @@ class Engine:
                 if network.get("GlobalIPv6Address")
             },
             {
-                name: {own, host or own, config.get("Hostname") or own, *(it.get("Aliases") or ())}
+                name: {*filter(None, known), *(it.get("Aliases") or ())}
                 for name, it in networks.items()
             },
         )

@@ -103,7 +103,7 @@ class ExternalProcesses:
     started: Callable[[], Awaitable[None]] | None = None
     """Is called after a container was restarted, because it may have another address."""
     registered: dict[str, ContainerStatus] = field(default_factory=dict)
-    """Node → the status of its container when it was last registered with the agent."""
+    """Node → the status of its container when it was last registered, the latest last."""
     starts: dict[str, int] = field(default_factory=dict)
     locks: dict[str, asyncio.Lock] = field(default_factory=dict)
     starting: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -149,7 +149,9 @@ class ExternalProcesses:
                     raise
                 return await self.inspect(node)
             else:
-                self.registered[node] = status
+                # Clients read this mapping in other threads, so it is replaced and not changed.
+                others = {name: it for name, it in self.registered.items() if name != node}
+                self.registered = others | {node: status}
                 if self.started is not None:
                     await self.started()
         if not status.pid:
@@ -249,7 +251,11 @@ class ExternalCluster:
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         if not self.publish:
-            return self._address(node), port
+            host = self._address(node)
+            holder = [it for it in self.processes.registered if self._address(it) == host][-1]
+            if holder != node:
+                raise ConnectionRefusedError(f"{node} is down, and {holder} has its address now")
+            return host, port
         published = self.processes.registered[node].ports
         if port not in published:
             raise UsageError(f"port {port} of {node} is not published: add it to the node's ports")
@@ -289,13 +295,15 @@ class ExternalProvisioner(Provisioner):
         statuses = await together(*inspections)
         shared = processes.shared = _shared_networks(statuses, request.nodes)
         await self.start_clients(shared)
-        statuses = await together(*(processes.inspect(node) for node in request.nodes))
+        statuses = [await processes.inspect(node) for node in request.nodes]
         _shared_networks(statuses, request.nodes)
         gateways = [at for it in statuses for name in shared for _, at in it.addresses_in(name)]
         senders = self.client_addresses(gateways)
+        watching = await self.observers()
+        observers = [at for it in watching for name in shared for at, _ in it.addresses_in(name)]
         return ExternalCluster(
             nodes=request.nodes,
-            network=await prepare_network(self.agent, request, senders, self.say),
+            network=await prepare_network(self.agent, request, senders, self.say, observers),
             processes=processes,
             resources=Resources(self.agent, groups.owner_name()),
             folder=request.folder,
@@ -317,6 +325,10 @@ class ExternalProvisioner(Provisioner):
     async def recreate(self, node: str, new: bool) -> tuple[str, str]:  # noqa: ARG002
         """See :data:`Recreate`."""
         raise UsageError(f"{node} cannot get another image. --upgrade needs --compose.")
+
+    async def observers(self) -> Sequence[ContainerStatus]:
+        """Containers that are no nodes, but decide about a failover."""
+        return ()
 
     async def published_ports(self) -> clients.Ports:
         """The ports that the user has published on the host."""

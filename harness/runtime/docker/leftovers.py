@@ -28,6 +28,12 @@ def _is_over(objects: Sequence[DockerObject]) -> bool:
     return all(is_dead(it.labels, agent_runs) for it in objects)
 
 
+def describe(found: DockerObject) -> str:
+    """A description of an object of a run."""
+    names = found.labels.get(RESUME)
+    return f"{found} (and any pause or stop of {names})" if names else str(found)
+
+
 def remove(engine: Engine, run_id: str) -> list[str]:
     """Removes everything that a run created, and resumes the external containers that it used.
 
@@ -37,7 +43,7 @@ def remove(engine: Engine, run_id: str) -> list[str]:
         EngineFailure: an object cannot be removed. All others are removed nevertheless.
     """
     objects = engine.objects(f"{RUN}={run_id}")
-    actions, failures = [str(it) for it in objects], []
+    actions, failures = [describe(it) for it in objects], []
 
     def attempt(act: Callable[..., str | None], *arguments: object) -> None:
         try:

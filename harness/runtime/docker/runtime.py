@@ -144,7 +144,7 @@ class DockerRuntime:
 
     def leftovers(self) -> Sequence[str]:
         with closing(Engine.connect()) as engine:
-            return [*map(str, chain.from_iterable(leftovers.dead_runs(engine).values()))]
+            return [*map(leftovers.describe, chain(*leftovers.dead_runs(engine).values()))]
 
     def clean(self) -> Sequence[str]:
         """Removes what dead runs left, and returns a description of each removed object."""

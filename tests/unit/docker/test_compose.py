@@ -82,6 +82,12 @@ def test_a_dual_stack_network_gets_fixed_addresses_of_both_versions() -> None:
     }
 
 
+def test_a_network_with_only_an_ipv6_subnet_also_gets_one_for_ipv4() -> None:
+    network = {"enable_ipv6": True, "ipam": {"config": [{"subnet": "fd00::/64"}]}}
+    settings = for_run(networks={"default": network})["services"]["b"]["networks"]["default"]
+    assert settings == {"ipv4_address": "10.0.1.12", "ipv6_address": "fd00::c"}
+
+
 def test_services_get_fixed_addresses_in_a_subnet_of_the_file() -> None:
     services = {name: {"networks": {"net": None}} for name in "abc"} | {
         "d": {"networks": {"net": {"ipv4_address": "10.5.0.12"}}}

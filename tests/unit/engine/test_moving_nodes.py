@@ -18,6 +18,6 @@ def test_a_call_during_which_the_address_moves_may_have_reached_a_peer():
             cluster.addresses["b"] = call.value
             return Completion(Outcome.OK, node="a")
 
-    client = FollowingClient(lambda *_: Client(), cluster, "a", 0)  # type: ignore[arg-type,return-value]
+    client = FollowingClient(lambda *_: Client(), cluster, "a", 0)  # type: ignore[arg-type]
     nodes = [asyncio.run(client.invoke(Call("write", "k", it), 1)).node for it in "231"]
     assert nodes == ["a", "a", "a or a peer"]
