@@ -128,6 +128,8 @@ def test_a_run_that_is_interrupted_during_its_check_is_saved(
     with subprocess.Popen(command(*RUN, "tickets"), cwd=tmp_path, env=package) as process:
         until(checker_waits, 60, "the run is judged")
         process.send_signal(signal.SIGTERM)
+        # If the signal arrives just before the read, Python handles it only after the read.
+        os.close(gates[0])
     assert process.returncode == 130
     record = load_run((tmp_path / "runs" / "latest").resolve())
     assert record.ending.word == "interrupted"
