@@ -67,6 +67,5 @@ class ByGroup(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types.
     """Assigns tests to processes by their :func:`group`."""
 
     def _split_scope(self, nodeid: str) -> str:
-        # The tests of known bugs mostly wait, and do not look for leftovers.
-        waits = "test_museum.py" in nodeid and group(nodeid) == "netns"
-        return "museum" if waits else group(nodeid)
+        # Tests of third-party systems do not look for leftovers, so they can run side by side.
+        return nodeid if nodeid.startswith("tests/systems/") else group(nodeid)
