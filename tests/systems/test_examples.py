@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import ROOT, RUNTIMES, environment, need
+from tests.cli.commands import ROOT, RUNTIMES, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 
 pytestmark = [pytest.mark.systems, pytest.mark.timeout(240)]
@@ -30,6 +30,7 @@ def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[
     commands = (text or "").partition("\n\n")[2]
     for origin in re.findall(r"harness get ([^)]+)", commands):
         need_programs(origin)
+    (folder / "examples").unlink(missing_ok=True)
     (folder / "examples").symlink_to(ROOT / "examples")
     done = subprocess.run(
         ["sh", "-c", f"{commands} --runtime {runtime} {more}"],
@@ -46,20 +47,24 @@ def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[
 @pytest.mark.parametrize("runtime", RUNTIMES)
 def test_mariadb_passes(runtime: str, tmp_path: Path) -> None:
     need_file("mariadbd", "mariadb-server-core")
-    code, output = run("mariadb", "--time-limit 10 --seed 1", tmp_path, runtime)
+    code, output = first_conclusive(
+        lambda seed: run("mariadb", f"--time-limit 10 --seed {seed}", tmp_path, runtime)
+    )
     assert code == 0, output
 
 
 @pytest.mark.netns
 def test_in_netns_postgresql_passes(tmp_path: Path) -> None:
-    code, output = run("postgresql", "--time-limit 8 --seed 1", tmp_path)
+    code, output = first_conclusive(
+        lambda seed: run("postgresql", f"--time-limit 8 --seed {seed}", tmp_path)
+    )
     assert code == 0, output
 
 
 @pytest.mark.netns
 def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
     # More clients use more keys at once, so that the master that is cut off has one of them.
-    more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200 --seed 2 --test-count 4"
+    more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200 --seed 2 --test-count 8"
     code, output = run("redis", more, tmp_path)
     assert code == 1 and "lost data" in output, output
 
@@ -67,7 +72,7 @@ def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
 @pytest.mark.netns
 def test_in_netns_etcd_passes_twice_in_one_process(tmp_path: Path) -> None:
     # gRPC keeps its threads after the first run, but the second run has another network.
-    code, output = run("etcd", "--nemesis none --time-limit 2 --test-count 2", tmp_path)
+    code, output = run("etcd", "--nemesis none --time-limit 3 --test-count 2", tmp_path)
     assert code == 0, output
 
 

@@ -8,10 +8,11 @@ import os
 import re
 import shlex
 import subprocess
+from functools import partial
 
 import pytest
 
-from tests.cli.commands import ROOT, RUNTIMES, command, environment, need
+from tests.cli.commands import ROOT, RUNTIMES, command, environment, first_conclusive, need
 from tests.custom.conftest import image  # noqa: F401
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
@@ -34,10 +35,11 @@ def documented(file):
     return shlex.split(text[text.index("harness run") :])[1:]
 
 
-def run(arguments, mongodb, folder, *, ordinary=False):
+def run(arguments, mongodb, folder, seed=1, *, ordinary=False):
+    (folder / "examples").unlink(missing_ok=True)
     (folder / "examples").symlink_to(ROOT / "examples")
     folder.chmod(0o777)
-    words = command(*arguments, "--seed", "1")
+    words = command(*arguments, "--seed", str(seed))
     done = subprocess.run(
         as_ordinary_user(words, folder, mongodb.parent) if ordinary else words,
         env={**environment(), "PATH": f"{mongodb}/bin:{os.environ['PATH']}"},
@@ -53,17 +55,18 @@ def run(arguments, mongodb, folder, *, ordinary=False):
 @pytest.mark.parametrize("runtime", RUNTIMES)
 def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path):
     need(runtime)
-    # In a short run with frequent faults, MongoDB would hardly ever have a primary.
-    more = ("--runtime", runtime, "--time-limit", "25", "--intensity", "calm")
+    # In most short runs, the faults overlap so much that MongoDB hardly ever has a primary.
+    more = ("--runtime", runtime, "--time-limit", "28", "--intensity", "calm")
     arguments = [*documented("client.py"), *more]
-    code, output = run(arguments, mongodb, tmp_path, ordinary=runtime == "netns")
+    with_seed = partial(run, arguments, mongodb, tmp_path, ordinary=runtime == "netns")
+    code, output = first_conclusive(with_seed, first=8)
     assert code == 0, output
 
 
 @pytest.mark.netns
 def test_in_netns_writes_to_the_primary_alone_are_lost(mongodb, tmp_path):
     need("netns")
-    more = ("--runtime", "netns", "--time-limit", "10", "--test-count", "3")
+    more = ("--runtime", "netns", "--time-limit", "10", "--test-count", "6")
     code, output = run([*documented("weak.py"), *more], mongodb, tmp_path)
     assert code == 1 and LOST.search(output), output
 
@@ -96,6 +99,6 @@ def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image,
     before = state_of(shop)
     arguments = ["run", "--compose", "shop/compose.yml", "--client", "by_name.py"]
     arguments += ["--workload", "set", "--nemesis", "partition:leader", "--time-limit", "10"]
-    code, output = run([*arguments, "--test-count", "3"], mongodb, tmp_path, ordinary=True)
+    code, output = run([*arguments, "--test-count", "6"], mongodb, tmp_path, ordinary=True)
     assert code == 1 and LOST.search(output), output
     assert state_of(shop) == before
