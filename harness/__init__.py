@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from harness.checker import check
     from harness.core.errors import EnvironmentFailure, Failed, UsageError
     from harness.library import Result, cluster, run
+    from harness.target.adapters.client_node import Node
     from harness.target.adapters.custom import CustomTarget as Target
-    from harness.target.adapters.user_client import Node
 
 __all__ = [
     "EnvironmentFailure",
@@ -36,7 +36,7 @@ _PLACES = {
     "check": "harness.checker",
     "EnvironmentFailure": "harness.core.errors",
     "Failed": "harness.core.errors",
-    "Node": "harness.target.adapters.user_client",
+    "Node": "harness.target.adapters.client_node",
     "Result": "harness.library",
     "Target": "harness.target.adapters.custom",
     "UsageError": "harness.core.errors",

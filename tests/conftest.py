@@ -6,6 +6,7 @@ Under CI, a test fails if it would be skipped because the machine lacks somethin
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -29,6 +30,27 @@ def unavailable(reason: str) -> NoReturn:
     if CI:
         pytest.fail(f"required under CI: {reason}")
     pytest.skip(reason)
+
+
+@pytest.fixture(scope="module")
+def image() -> Iterator[str]:
+    """An image with Python that exists without a registry. It is also in the variable ``BASE``."""
+    from harness.core.errors import EnvironmentFailure
+    from harness.runtime.docker import compose, images
+    from harness.runtime.docker.engine import Engine
+    from tests.cli.commands import need
+
+    need("docker")
+    try:
+        compose.command()
+    except EnvironmentFailure as error:
+        unavailable(str(error))
+    engine = Engine.connect()
+    base = images.ensure(engine, lambda _: None)
+    engine.close()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("BASE", base)
+        yield base
 
 
 REAL = ("docker", "netns")

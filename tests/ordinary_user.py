@@ -1,4 +1,6 @@
-"""Runs a command as the user nobody: python -m tests.ordinary_user FOLDER… -- COMMAND
+"""Runs a command without privileges, as the Unix user with the id 65534.
+
+    python -m tests.ordinary_user FOLDER… -- COMMAND
 
 The user can use Docker, and reach the folders even if they are in root's home. For this, a folder
 that the user may not enter is replaced by an open one, in a private mount namespace.

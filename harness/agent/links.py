@@ -23,7 +23,7 @@ def in_minority(nodes: Sequence[str], cuts: Collection[Link]) -> list[str]:
     found = []
     for to in nodes:
         heard = [it for it in nodes if (it, to) not in cuts]
-        if 2 * len(heard) < len(nodes) + (1 if nodes[0] in heard else 0):
+        if 2 * len(heard) < len(nodes) + (nodes[0] in heard):
             found.append(to)
     return found
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from harness.core.cluster import Cluster, Place
 from harness.core.errors import UsageError
-from harness.target.adapters.user_client import Node
+from harness.target.adapters.client_node import Node
 
 _SIMPLE = r"\{(node|index|address|home|data)\}"
 _LIST = re.compile(r"\{(peers|nodes):((?:[^{}]|\{[^{}]*\})+)\}")

@@ -15,7 +15,9 @@ from harness.core.operations import MISMATCH, Call, Outcome
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.values import Value, show
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.command_line import expand, words_of
+from harness.target.adapters.connections import watch_libraries
 from harness.target.adapters.program_client import LEADER, ProgramClient
 from harness.target.adapters.readiness import (
     STATUS_S,
@@ -24,14 +26,7 @@ from harness.target.adapters.readiness import (
     no_common_leader,
     running_nodes,
 )
-from harness.target.adapters.user_client import (
-    MISTAKES,
-    Instance,
-    Node,
-    UserClient,
-    functions_of,
-    watch_libraries,
-)
+from harness.target.adapters.user_client import MISTAKES, Instance, UserClient, functions_of
 
 PROBES = {"read": None, "dequeue": None, "generate": None, "snapshot": ("x",), "acquire": 0}
 """Harmless calls that show whether a node serves, as pairs of function and argument.

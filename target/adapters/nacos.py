@@ -17,9 +17,9 @@ from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import Failed, NodeFailure
 from harness.core.programs import Program
 from harness.core.protocols import ExternalContainers, TargetOptions
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
 from harness.target.adapters.readiness import POLL_S, log_tail
-from harness.target.adapters.user_client import Node
 
 RNACOS = Program("bin/rnacos", origin="crate:rnacos@0.8.8")
 NO_LEADER = "unknown the raft leader addr"

@@ -15,9 +15,9 @@ from harness.core.errors import Failed
 from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.builds import installed_or
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
 from harness.target.adapters.readiness import POLL_S, await_ready, log_tail
-from harness.target.adapters.user_client import Node
 
 BUCKET = "registers"
 STREAM, SUBJECT = f"KV_{BUCKET}", f"$KV.{BUCKET}."

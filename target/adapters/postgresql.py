@@ -11,9 +11,9 @@ from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
 from harness.target.adapters.etcd import EtcdTarget
-from harness.target.adapters.user_client import Node
 
 BINARIES = "/usr/lib/postgresql/15/bin"
 SETTINGS = """\

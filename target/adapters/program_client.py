@@ -17,8 +17,9 @@ from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError
 from harness.core.operations import ANSWERED, MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.values import freeze, thaw
+from harness.target.adapters.client_node import on_loop
 from harness.target.adapters.command_line import expand_client
-from harness.target.adapters.user_client import REFUSABLE, on_loop, plain
+from harness.target.adapters.user_client import REFUSABLE, plain
 
 LEADER = Call("leader", "leader")
 """Asks for the leader. It has a key, because a program that does not know it may expect one."""

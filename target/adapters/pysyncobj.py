@@ -11,8 +11,8 @@ from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import Failed
 from harness.core.programs import Program, kept
 from harness.core.protocols import TargetOptions
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
-from harness.target.adapters.user_client import Node
 
 
 class Replicated:

@@ -8,8 +8,8 @@ from typing import Any
 from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
-from harness.target.adapters.user_client import Node
 
 
 class Store:

@@ -14,26 +14,20 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
-import logging
 import queue
 import re
-import sys
 import threading
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
-from socket import gaierror, socket
-from typing import Any, NamedTuple, TypeVar
-from weakref import WeakKeyDictionary
+from socket import gaierror
+from typing import Any
 
-from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import Failed, UsageError
-from harness.core.operations import ANSWERED, MISMATCH, OR_PEER, Call, Completion, Outcome
-from harness.core.sockets import network_of
+from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
 from harness.core.values import Value, freeze, thaw
-
-T = TypeVar("T")
+from harness.target.adapters.client_node import Node, on_loop
+from harness.target.adapters.connections import begin_call, open_connections
 
 CLOSE_S = 1.0
 
@@ -58,90 +52,6 @@ MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedErr
 
 REFUSABLE = frozenset({"cas", "acquire", "release", "transfer"})
 """Functions that may return False if the current value does not allow the operation."""
-
-
-class Address(NamedTuple):
-    """A host and a port. As text it is ``host:port``."""
-
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return f"{self.host}:{self.port}"
-
-
-class Node:
-    """The node that a client talks to."""
-
-    def __init__(self, name: str, cluster: Cluster) -> None:
-        self.name = name
-        self.loop = client_loop(cluster)
-        """The event loop in the cluster's network. None if clients use the host's network."""
-        self.answering = name
-        """The node that answers the client's calls, as it is recorded in the history."""
-        self._cluster = cluster
-        self._hosts: set[str] = set()
-        """The hosts that :meth:`address` has returned."""
-
-    def address(self, port: int) -> Address:
-        """The address at which clients and other programs on this computer reach a port.
-
-        While no server listens on the port, connections are refused.
-        """
-        found = Address(*self._cluster.address(self.name, port))
-        self._hosts.add(found.host)
-        return found
-
-    @property
-    def host(self) -> str:
-        """The node's address in the cluster's network, by which the other nodes know it."""
-        return self._members()[0]
-
-    @property
-    def cluster_url(self) -> str:
-        """The hosts of all nodes, separated by commas. This node is the first."""
-        self.answering = self.name + OR_PEER
-        return ",".join(self._members())
-
-    def seeds(self, port: int) -> list[Address]:
-        """The addresses of all nodes in the cluster's network. This node is the first."""
-        self.answering = self.name + OR_PEER
-        return [Address(host, port) for host in self._members()]
-
-    def _members(self) -> list[str]:
-        if self._cluster.runtime == "netns":
-            if self.loop is None:
-                raise UsageError(
-                    "Clients are in this host's network, so they can only use node.address(PORT)."
-                )
-            _private[self] = None
-        addresses = dict(self._cluster.addresses)
-        return [addresses.pop(self.name), *addresses.values()]
-
-    def note_connection(self, host: object) -> None:
-        """Records that the client connects to a host, for example after a redirect."""
-        addresses = self._cluster.addresses
-        if host != addresses[self.name] and host in addresses.values():
-            self.answering = self.name + OR_PEER
-
-    def hides(self, host: object) -> bool:
-        """Whether a host is the address of a node that the host's network cannot reach."""
-        addresses = self._cluster.addresses
-        forwarded = self._hosts and self._hosts.isdisjoint((host, addresses[self.name]))
-        return bool(forwarded or self in _private) and host in addresses.values()
-
-
-async def on_loop(loop: asyncio.AbstractEventLoop | None, act: Callable[[], Awaitable[T]]) -> T:
-    """Awaits ``act()`` on another event loop. None means the current loop."""
-
-    async def work() -> T:
-        return await act()
-
-    if loop is None:
-        return await act()
-    if loop.is_closed():
-        raise ConnectionRefusedError("the cluster has ended")
-    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work(), loop))
 
 
 def has_operations(kind: type) -> bool:
@@ -189,11 +99,9 @@ class UserClient:
         """Carries out a call."""
         self.answered = False
         reads = call.f in ("read", "snapshot")
-        tried: list[Any] = []
-        _connections.set(tried)
-        _called.set(self._node)
+        tried = begin_call(self._node)
         fresh = self._instance is None
-        shared = _open_connections() if fresh else set()
+        shared = open_connections() if fresh else set()
         try:
             async with asyncio.timeout(timeout_s):
                 if self._instance is None:
@@ -461,76 +369,6 @@ def _was_refused(error: BaseException | None) -> bool:
             return True
         error = error.__cause__ or error.__context__
     return False
-
-
-_connections: contextvars.ContextVar[list[Any] | None] = contextvars.ContextVar(
-    "connecting", default=None
-)
-"""The addresses to which the current call has tried to connect."""
-_called: contextvars.ContextVar[Node | None] = contextvars.ContextVar("called", default=None)
-"""The node that the current call belongs to."""
-_sockets: WeakKeyDictionary[socket, str] = WeakKeyDictionary()
-"""The sockets of all clients, and the address of each."""
-_private: WeakKeyDictionary[Node, None] = WeakKeyDictionary()
-"""The nodes that gave a client addresses which are valid only in the cluster's network."""
-
-
-def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
-    """Records a connection attempt. Refuses one from the host's network to a node's own address.
-
-    Outside the cluster's network, another computer may have the same address as a node.
-    """
-    if event != "socket.connect":
-        return
-    (made, address), addresses, called = arguments, _connections.get(), _called.get()
-    if addresses is not None:
-        addresses.append(repr(address))
-    if isinstance(address, tuple):
-        nodes = [called] if called else [it() for it in _private.keyrefs()]
-        node = next((it for it in nodes if it is not None and it.hides(address[0])), None)
-        if node is not None and (node.loop is None or _is_on_host(made)):
-            raise ConnectionRefusedError(
-                f"only nodes can reach {address[0]} from this thread: use node.address(PORT), or "
-                "create the connection and its threads in the client's __init__"
-            )
-        if called is not None:
-            called.note_connection(address[0])
-    if addresses is not None:
-        with suppress(TypeError):  # a socket of the C class has no weak references
-            _sockets[made] = repr(address)
-
-
-def _is_on_host(made: socket) -> bool:
-    """Whether a socket is in the host's network. False if the kernel is too old to tell."""
-    return network_of(made) == _host_network() != b""
-
-
-@cache
-def _host_network() -> bytes:
-    with socket() as made:
-        return network_of(made)
-
-
-def _open_connections() -> set[str]:
-    """The addresses to which clients have open sockets."""
-    made = (it() for it in _sockets.keyrefs())
-    return {_sockets[it] for it in made if it is not None and it.fileno() >= 0}
-
-
-@cache
-def watch_libraries() -> None:
-    """Starts to record the connections that calls make, and hides the warnings of libraries.
-
-    The connections are recorded by a hook for Python's audit event ``socket.connect``. The hook
-    stays until the process ends.
-
-    Libraries warn of each connection that a fault breaks. These warnings are not printed, unless
-    the user has configured ``logging``.
-    """
-    _host_network()  # only the harness's own threads can find it out
-    sys.addaudithook(_note_connection)
-    if logging.lastResort is not None:
-        logging.lastResort.addFilter(lambda record: record.name == "asyncio")
 
 
 def _is_async(kind: Callable[[Node], Any]) -> bool:

@@ -10,8 +10,8 @@ from harness.core.cluster import Place
 from harness.core.errors import Failed
 from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import CustomTarget
-from harness.target.adapters.user_client import Node
 
 LIMIT_S = 4
 READER = "/reader"

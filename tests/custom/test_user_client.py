@@ -19,13 +19,9 @@ import pytest
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, UsageError
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
-from harness.target.adapters.user_client import (
-    Node,
-    UserClient,
-    functions_of,
-    plain,
-    watch_libraries,
-)
+from harness.target.adapters.client_node import Node
+from harness.target.adapters.connections import watch_libraries
+from harness.target.adapters.user_client import UserClient, functions_of, plain
 
 
 class Here:
@@ -289,7 +285,7 @@ def test_libraries_do_not_fill_the_terminal() -> None:
     output = subprocess.run(
         [
             *(sys.executable, "-c"),
-            "import logging; from harness.target.adapters import user_client as it;"
+            "import logging; from harness.target.adapters import connections as it;"
             "it.watch_libraries(); logging.getLogger('kazoo.client').warning('dropped');"
             "logging.getLogger('asyncio').error('a mistake')",
         ],

@@ -13,7 +13,6 @@ from functools import partial
 import pytest
 
 from tests.cli.commands import ROOT, RUNTIMES, command, environment, first_conclusive, need
-from tests.custom.conftest import image  # noqa: F401
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
@@ -84,7 +83,7 @@ class ByName(Weak):
 
 
 @pytest.mark.docker
-def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image, tmp_path):  # noqa: F811
+def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image, tmp_path):
     """The members know each other by the names of their services, and keep data in bind mounts."""
     shop, services = tmp_path / "shop", {}
     for name in ("mongo1", "mongo2", "mongo3"):

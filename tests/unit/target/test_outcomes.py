@@ -26,11 +26,12 @@ from nats.js.api import DEFAULT_PREFIX
 from harness.core.cluster import Cluster
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.target.adapters import nats as nats_adapter
+from harness.target.adapters.client_node import Node
 from harness.target.adapters.nacos import AnyNode
 from harness.target.adapters.nats import Bucket, Quorum
 from harness.target.adapters.postgresql import Table
 from harness.target.adapters.redis import Store
-from harness.target.adapters.user_client import Node, UserClient
+from harness.target.adapters.user_client import UserClient
 from harness.target.adapters.zookeeper import Plain
 
 CLUSTER = cast(Cluster, SimpleNamespace(address=lambda node, port: ("127.0.0.1", port)))

@@ -1,0 +1,101 @@
+"""What a user's client knows about its node, and how it gets into the cluster's network."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple, TypeVar
+from weakref import WeakKeyDictionary
+
+from harness.core.cluster import Cluster, client_loop
+from harness.core.errors import UsageError
+from harness.core.operations import OR_PEER
+
+T = TypeVar("T")
+
+private_nodes: WeakKeyDictionary[Node, None] = WeakKeyDictionary()
+"""The nodes that gave a client addresses which are valid only in the cluster's network."""
+
+
+class Address(NamedTuple):
+    """A host and a port. As text it is ``host:port``."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}"
+
+
+class Node:
+    """The node that a client talks to."""
+
+    def __init__(self, name: str, cluster: Cluster) -> None:
+        self.name = name
+        self.loop = client_loop(cluster)
+        """The event loop in the cluster's network. None if clients use the host's network."""
+        self.answering = name
+        """The node that answers the client's calls, as it is recorded in the history."""
+        self._cluster = cluster
+        self._hosts: set[str] = set()
+        """The hosts that :meth:`address` has returned."""
+
+    def address(self, port: int) -> Address:
+        """The address at which clients and other programs on this computer reach a port.
+
+        While no server listens on the port, connections are refused.
+        """
+        found = Address(*self._cluster.address(self.name, port))
+        self._hosts.add(found.host)
+        return found
+
+    @property
+    def host(self) -> str:
+        """The node's address in the cluster's network, by which the other nodes know it."""
+        return self._members()[0]
+
+    @property
+    def cluster_url(self) -> str:
+        """The hosts of all nodes, separated by commas. This node is the first."""
+        self.answering = self.name + OR_PEER
+        return ",".join(self._members())
+
+    def seeds(self, port: int) -> list[Address]:
+        """The addresses of all nodes in the cluster's network. This node is the first."""
+        self.answering = self.name + OR_PEER
+        return [Address(host, port) for host in self._members()]
+
+    def _members(self) -> list[str]:
+        if self._cluster.runtime == "netns":
+            if self.loop is None:
+                raise UsageError(
+                    "Clients are in this host's network, so they can only use node.address(PORT)."
+                )
+            private_nodes[self] = None
+        addresses = dict(self._cluster.addresses)
+        return [addresses.pop(self.name), *addresses.values()]
+
+    def note_connection(self, host: object) -> None:
+        """Records that the client connects to a host, for example after a redirect."""
+        addresses = self._cluster.addresses
+        if host != addresses[self.name] and host in addresses.values():
+            self.answering = self.name + OR_PEER
+
+    def hides(self, host: object) -> bool:
+        """Whether a host is the address of a node that the host's network cannot reach."""
+        addresses = self._cluster.addresses
+        forwarded = self._hosts and self._hosts.isdisjoint((host, addresses[self.name]))
+        return bool(forwarded or self in private_nodes) and host in addresses.values()
+
+
+async def on_loop(loop: asyncio.AbstractEventLoop | None, act: Callable[[], Awaitable[T]]) -> T:
+    """Awaits ``act()`` on another event loop. None means the current loop."""
+
+    async def work() -> T:
+        return await act()
+
+    if loop is None:
+        return await act()
+    if loop.is_closed():
+        raise ConnectionRefusedError("the cluster has ended")
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work(), loop))
