@@ -22,7 +22,8 @@ nav:
       - In Python: python.md
       - Verdicts: verdicts.md
       - The report: report.md
-      - Suites and CI: suites.md
+      - Suites: suites.md
+      - Continuous integration: ci.md
       - Recorded histories: checking.md
       - Maelstrom: maelstrom.md
       - Compatibility: compatibility.md
