@@ -85,9 +85,13 @@ class Keys:
             if key.name == name:
                 key.left = 0
 
-    def _make(self, group: int) -> Key:
+    def new_name(self) -> str:
+        """A name that no key has had."""
         self._made += 1
-        return Key(f"k{self._made}", self._streams[group].randint(*self.life))
+        return f"k{self._made}"
+
+    def _make(self, group: int) -> Key:
+        return Key(self.new_name(), self._streams[group].randint(*self.life))
 
     def recent(self) -> tuple[str, ...]:
         """The last keys of each group, oldest first."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
 from harness.core.operations import Call, Completion, Outcome
@@ -16,32 +16,39 @@ from harness.workloads.keys import Key, Keyed
 class Queue(Keyed):
     """Clients enqueue elements and dequeue them.
 
-    Seven in ten calls of a writer enqueue an element, and seven in ten calls of a reader dequeue
-    one. The elements of a queue are 1, 2, 3, … At the end of the run, the queues are emptied,
-    because only then it is certain whether an element was lost.
+    At the end of the run, the queues are emptied, because only then it is certain whether an
+    element was lost.
+
+    An unanswered dequeue may have removed any element, and so hides the loss of one. Therefore each
+    queue has a twin, which gets half of the elements and no dequeue before the end of the run. And
+    after an unanswered dequeue, clients use a new queue.
     """
 
     name = "queue"
     model: str | None = "fifo-queue"
     checkers: tuple[str, ...] = ("queue", "linearizable", *TRACE_CHECKS)
     functions = frozenset({"enqueue", "dequeue"})
-    reader, writer = 0.7, 0.3
+    reader, writer = 0.5, 0.2
 
     def __init__(self, rng: random.Random, options: WorkloadOptions) -> None:
         super().__init__(rng, options)
         self._sizes: Counter[Value] = Counter()
         """Key → the most elements that the queue can have."""
+        self._twins: defaultdict[str, str] = defaultdict(self._keys.new_name)
 
     def read(self, key: str) -> Call:
         return Call("dequeue", key)
 
     def change(self, key: Key) -> Call:
-        return Call("enqueue", key.name, key.fresh())
+        element = key.fresh()
+        return Call("enqueue", key.name if element % 2 else self._twins[key.name], element)
 
     def ended(self, call: Call, completion: Completion) -> None:
         """After a call, updates the number of elements that its queue can contain at most."""
         if call.f == "enqueue":
             self._sizes[call.key] += completion.outcome is not Outcome.FAIL
+        elif completion.outcome is Outcome.INFO:
+            self._keys.retire(call.key)
         elif completion.outcome is Outcome.OK and completion.value is not None:
             self._sizes[call.key] -= 1
 
@@ -55,7 +62,7 @@ class Queue(Keyed):
 
     def _drains(self) -> Iterator[tuple[str, Call]]:
         place = 0
-        for name in (*self._keys.older(), *self._keys.recent()):
+        for name in (*self._keys.older(), *self._keys.recent(), *self._twins.values()):
             for _ in range(self._sizes[name] + 1):
                 yield self._nodes[place % len(self._nodes)], self.read(name)
                 place += 1

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.checks.results import counted
 from harness.checker.explain.headline import headline
 from harness.core.campaign import RunSummary, Suite
@@ -61,7 +62,7 @@ def ending(
         undecided = [result for result in results if result.verdict is Verdict.UNKNOWN]
         words = f"{undecided[0].checker}: {undecided[0].reason}" if undecided else "No check ran"
         return Ending.of(RunOutcome.UNDECIDED, words, found)
-    return Ending.of(RunOutcome.PASSED, _tested(name, found), found)
+    return Ending.of(RunOutcome.PASSED, _tested(name, found) + _doubts(results), found)
 
 
 def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
@@ -112,6 +113,12 @@ def _tested(name: str, found: Adequacy) -> str:
         during = f"before and after {faults}, during which none was answered"
     words = f"{counted(figures['operations'], 'operation')}, {during}"
     return f"{name} kept every promise that was checked: {words}."
+
+
+def _doubts(results: Sequence[CheckResult]) -> str:
+    """Sentences about what may be a loss, but is not proven to be one."""
+    hidden = (it.figures.get(HIDDEN) for it in results)
+    return "".join(f" {hidden_words(it)}." for it in hidden if it and isinstance(it, int))
 
 
 # -- a recorded history -------------------------------------------------------------------------

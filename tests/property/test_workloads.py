@@ -148,7 +148,7 @@ def test_values_are_unique_within_a_key(
 
 
 # UniqueIds has only one key.
-@pytest.mark.parametrize("make", [make for make in WORKLOADS if make is not UniqueIds])
+@pytest.mark.parametrize("make", [make for make in WORKLOADS if make not in (UniqueIds, Queue)])
 @settings(max_examples=15)
 @given(seed=SEEDS, threads=THREADS)
 def test_keys_are_short_lived_and_shared_by_few_threads(
@@ -185,7 +185,7 @@ def test_keys_are_short_lived_and_shared_by_few_threads(
         (Counter, {"increment": 0.2, "read": 0.8}, {"increment": 0.9, "read": 0.1}),
         (Append, {"append": 0.2, "read": 0.8}, {"append": 0.75, "read": 0.25}),
         (CasRegister, {"cas": 0.2, "read": 0.8}, {"cas": 0.75, "read": 0.25}),
-        (Queue, {"enqueue": 0.3, "dequeue": 0.7}, {"enqueue": 0.7, "dequeue": 0.3}),
+        (Queue, {"enqueue": 0.5, "dequeue": 0.5}, {"enqueue": 0.8, "dequeue": 0.2}),
     ],
 )
 def test_proportions(make: Make, reader: dict[str, float], writer: dict[str, float]) -> None:
@@ -294,6 +294,18 @@ def test_a_thread_does_not_depend_on_the_others(seed: int, threads: int, turns: 
             if len(among) < 20 and (call := two.next(0)) is not None:
                 among.append(call.f)
         assert among == alone[: len(among)]
+
+
+def test_an_unanswered_dequeue_can_hide_the_loss_of_few_elements() -> None:
+    workload = made(Queue, 7, 10)
+    calls = [workload.next(number % 10) for number in range(1000)]
+    dequeued = {it.key for it in calls if it and it.f == "dequeue"}
+    enqueued = [it.key for it in calls if it and it.f == "enqueue"]
+    assert max(Count(it.key for it in calls if it).values()) <= 60
+    assert sum(it not in dequeued for it in enqueued) > 0.45 * len(enqueued)
+    last = next(it for it in iter(lambda: workload.next(0), None) if it.f == "dequeue")
+    workload.ended(last, Completion(Outcome.INFO))
+    assert all(it and it.key != last.key for it in map(workload.next, range(10)))
 
 
 def test_queues_are_emptied_in_the_end() -> None:

@@ -23,6 +23,8 @@ from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 FUNCTIONS = frozenset({"enqueue", "dequeue"})
+HIDDEN = "lost_or_taken"
+"""The name of the figure that sums up :meth:`Flow.hidden`."""
 SHOWN = 8
 """The description of a violation names at most this many elements."""
 
@@ -64,6 +66,11 @@ class Flow:
         """
         last = max((it.start for it in self.empty), default=0)
         return len(self.kept(inf)) - len(self.kept(last))
+
+    def hidden(self) -> int:
+        """How many acknowledged elements are gone, but unanswered dequeues may have taken."""
+        last = max(self.empty, key=lambda it: it.start, default=None)
+        return 0 if last is None else min(len(self.kept(last.start)), len(self.takers(last)))
 
     def takers(self, dequeue: Operation) -> list[Operation]:
         """Unanswered dequeues that can have removed an element before ``dequeue`` ended."""
@@ -115,6 +122,9 @@ class QueueCheck:
             f"{counted(acknowledged, 'acknowledged element')}, {dequeued:,} dequeued, of "
             f"{counted(len(flows), 'key')}"
         )
+        hidden = sum(known.hidden() for known in flows)
+        if hidden:
+            scope = f"{scope}; {hidden_words(hidden)}"
         unknown = None
         if not acknowledged or not dequeued:
             unknown = f"nothing to check: {scope}"
@@ -129,11 +139,19 @@ class QueueCheck:
             "dequeued": dequeued,
             "unanswered_dequeues": sum(len(known.unanswered) for known in flows),
             "not_drained": inside,
+            HIDDEN: hidden,
             "keys": len(flows),
         }
         found = (item for known in flows for item in _wrong(known, budget))
         lost = losses(flows, acknowledged)
         return result_of(self.name, found, scope, unknown, figures, lost)
+
+
+def hidden_words(hidden: int) -> str:
+    """Says that some elements are missing, although this is no violation."""
+    them = "it" if hidden == 1 else "them"
+    elements = counted(hidden, "acknowledged element")
+    return f"{elements} never came out, but unanswered dequeues may have taken {them}"
 
 
 def flow(key: Value, operations: Sequence[Operation]) -> Flow | str:

@@ -19,6 +19,7 @@ from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outco
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict, gravest
+from harness.runs.verdict import ending_of_history
 from tests.fuzz_checker import linearizable
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
@@ -197,6 +198,18 @@ def test_elements_that_never_came_out_of_an_empty_queue_are_lost() -> None:
     # The last dequeue still returned an element, so the queue may hold more.
     result = judged("queue", *entered, too_early, final("dequeue", None), final("dequeue", 2, "n2"))
     assert {it.kind for it in result.anomalies} == {"missed element"}
+
+
+def test_the_verdict_names_elements_that_an_unanswered_dequeue_may_have_taken() -> None:
+    entered = [op("enqueue", value, value, value) for value in (1, 2)]
+    operations = (*entered, op("dequeue", None, 12, None, outcome=INFO), final("dequeue", 2))
+    words = "1 acknowledged element never came out, but unanswered dequeues may have taken it"
+    history = History((*operations, final("dequeue", None, "n2")))
+    result = judged("queue", *history.operations)
+    assert result.verdict is Verdict.VALID
+    assert words in ending_of_history(history, result, model_given=True).sentence
+    complete = judged("queue", *operations, final("dequeue", 1), final("dequeue", None, "n2"))
+    assert "never came out" not in complete.reason
 
 
 @pytest.mark.parametrize(
