@@ -7,8 +7,11 @@ link is cut, all nodes drop the packets from every address that a stopped node h
 
 from __future__ import annotations
 
+import asyncio
 import socket
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from itertools import permutations
 
 from harness.agent import machines, rules
 from harness.agent.machines import Behaviour, Link, Machine
@@ -44,6 +47,8 @@ class Links:
         """Each sender → its addresses. Those of a stopped node are the ones that it may get."""
         self._senders = dict(self._addresses)
         self._cuts: Mapping[Link, str] = {}
+        self._passed: Counter[Link] = Counter()
+        """The packets that the firewall has counted without dropping them."""
         ipv6 = rules.uses_ipv6(self._senders)
         tool, reasons = rules.pick(rules.CUT, how, ipv6=ipv6)
         self.firewall = rules.Rules(tool, rules.CUT, nodes, self._senders)
@@ -55,6 +60,26 @@ class Links:
         """Drops or rejects the packets of these links, and of no others."""
         self._cuts = verdicts
         self.update()
+
+    def dropped(self) -> Counter[Link]:
+        """The number of packets that cuts have dropped or rejected on each link."""
+        counts = self.firewall.counts()
+        counts.subtract(self._passed)
+        return counts
+
+    async def traffic(self, seconds: float) -> Counter[Link]:
+        """Counts the packets on the links between nodes for some time. Cut links have none."""
+        links = {*permutations(self._machines, 2)} - {*self._cuts}
+        before = self.firewall.counts()
+        self.update(counted=links)
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            self.update()
+        new = self.firewall.counts() - before
+        passed = Counter({link: new[link] for link in links})
+        self._passed += passed
+        return passed
 
     def shape(self, links: Mapping[Link, Behaviour]) -> None:
         """Sets the behaviour of these links, and removes it from all others."""
@@ -74,14 +99,14 @@ class Links:
         self._senders = {}
         self.update()
 
-    def update(self) -> None:
+    def update(self, counted: Collection[Link] = ()) -> None:
         """Writes the rules for the current addresses and states of the nodes."""
         stopped = self._stopped()
         before, self._senders = self._senders, self._current_senders(stopped)
         unknown = {(it, to): "drop" for it in stopped for to in self._machines if self._cuts}
         self.firewall.senders = self._senders
         unseen = {(OBSERVERS, it): "drop" for it in in_minority(list(self._machines), self._cuts)}
-        self.firewall.set({**unknown, **unseen, **self._cuts})
+        self.firewall.set({**dict.fromkeys(counted, "count"), **unknown, **unseen, **self._cuts})
         if self._senders != before:
             self.shaper.move(self._senders)
 

@@ -51,6 +51,7 @@ class Nft:
             "{tcp} counter name c{} reject with tcp reset",
             "counter name c{} drop",
         ),
+        "count": ("counter name c{}",),
         "queue": (f'iifname != "lo" queue num {QUEUE} bypass',),
     }
 
@@ -110,6 +111,7 @@ class Iptables:
     _actions: Mapping[str, Sequence[str]] = {
         "drop": ("-j QUORUM-{}", "-j DROP"),
         "reject": ("-j QUORUM-{}", "-p tcp -j REJECT --reject-with tcp-reset", "-j DROP"),
+        "count": ("-j QUORUM-{}",),
         "queue": (f"! -i lo -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
     }
     _tables: Mapping[str, str] = {CUT: "filter", SHAPE: "mangle"}
@@ -176,7 +178,7 @@ Tool: TypeAlias = Nft | Iptables
 - ``build(purpose, senders)``: creates empty tables or chains, and a counter for each sender.
 - ``replace(purpose, verdicts)``: replaces all rules. Each rule is a tuple (index of the sender,
   addresses of the sender, verdict). Several addresses are separated by commas. The verdict is
-  ``drop``, ``reject`` (TCP packets get a reset, others are dropped) or ``queue``.
+  ``drop``, ``reject`` (TCP packets get a reset, others are dropped), ``count`` or ``queue``.
 - ``remove(purpose, senders)``: removes what ``build`` has created.
 - ``list_command(purpose)``: the command that prints the counters.
 - ``parse_counts(printed)``: reads (index of the sender, packets) from the output of that command.
@@ -269,7 +271,7 @@ class Rules:
         tools.run_all(commands)
 
     def counts(self) -> Counter[Link]:
-        """The number of packets dropped or rejected on each link since this object was created."""
+        """The packets that were dropped, rejected or counted on each link so far."""
         senders, tables = list(self.senders), list(product(self._tools, self._machines.values()))
         printed = tools.run_all(
             Command(tool.list_command(self._purpose), netns=it.netns) for tool, it in tables

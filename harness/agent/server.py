@@ -228,12 +228,16 @@ class Agent:
         controls.cut(verdicts | {self._link(*pair): "drop" for pair in links})
 
     def _do_dropped(self) -> Answer:
-        counts = self._link_controls().firewall.counts()
+        counts = self._link_controls().dropped()
         return {
             "links": [
                 [*link, count] for link, count in sorted(counts.items()) if link[0] != OBSERVERS
             ]
         }
+
+    async def _do_traffic(self, seconds: float) -> Answer:
+        counts = await self._link_controls().traffic(seconds)
+        return {"links": [[*link, count] for link, count in sorted(counts.items())]}
 
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
         controls = self._link_controls()

@@ -194,6 +194,14 @@ class NetworkControl(Protocol):
 
 
 @runtime_checkable
+class CountsTraffic(Protocol):
+    """A :class:`NetworkControl` that can find out which nodes talk to each other."""
+
+    async def traffic(self, seconds: float) -> Mapping[Link, int]:
+        """Counts the packets on each directed link for some time. Cuts wait until then."""
+
+
+@runtime_checkable
 class HoldsPackets(Protocol):
     """A :class:`NetworkControl` that can hold packets back and deliver them later."""
 

@@ -144,8 +144,8 @@ def _for_agent(behaviour: LinkBehaviour) -> dict[str, object]:
 class Network:
     """Controls the links between nodes by requests to the agent.
 
-    Implements :class:`~harness.core.cluster.NetworkControl` and
-    :class:`~harness.core.cluster.HoldsPackets`.
+    Implements :class:`~harness.core.cluster.NetworkControl`,
+    :class:`~harness.core.cluster.CountsTraffic` and :class:`~harness.core.cluster.HoldsPackets`.
     """
 
     def __init__(self, agent: Agent, nodes: Sequence[str]) -> None:
@@ -154,6 +154,7 @@ class Network:
         # Each request carries the union of all owners' wishes, so changes must not overlap.
         self._cutting = asyncio.Lock()
         self._shaping = asyncio.Lock()
+        self._counting = asyncio.Lock()  # dropped and passing packets share their counters
 
     async def cut(
         self, owner: str, drops: Mapping[str, frozenset[str]], *, reject: bool = False
@@ -168,7 +169,13 @@ class Network:
             await self._agent.request("cut", links=sorted(silent), rejected=sorted(rejected))
 
     async def dropped(self) -> Mapping[Link, int]:
-        answer = await self._agent.request("dropped")
+        async with self._counting:
+            answer = await self._agent.request("dropped")
+        return {(source, to): count for source, to, count in answer["links"]}
+
+    async def traffic(self, seconds: float) -> Mapping[Link, int]:
+        async with self._cutting, self._counting:
+            answer = await self._agent.request("traffic", seconds=seconds)
         return {(source, to): count for source, to, count in answer["links"]}
 
     async def shape(self, owner: str, links: Mapping[Link, LinkBehaviour]) -> None:

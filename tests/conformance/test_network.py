@@ -11,7 +11,7 @@ import itertools
 
 import pytest
 
-from harness.core.cluster import CLIENTS, Link
+from harness.core.cluster import CLIENTS, CountsTraffic, Link
 from tests.conformance.conftest import NODES, World
 
 ALL = tuple(itertools.permutations(NODES, 2))
@@ -54,6 +54,23 @@ def test_a_cut_is_one_way_counted_and_healed(world: World) -> None:
         assert await world.open(*ALL)
         assert await world.ask_peer("n1", "n2") == "hello"
         assert (await network.dropped())[ONE] >= during[ONE]
+
+    world.run(body())
+
+
+@pytest.mark.kernel
+def test_traffic_is_counted_without_dropping_it(world: World) -> None:
+    async def body() -> None:
+        network = world.cluster.network
+        assert isinstance(network, CountsTraffic)
+        before = await network.dropped()
+        counting = asyncio.create_task(network.traffic(0.3))
+        while not counting.done():
+            assert await world.ask_peer("n1", "n3") == "hello"
+        counts = counting.result()
+        assert counts["n1", "n3"] and counts["n3", "n1"]
+        assert not counts.get(("n2", "n3"))
+        assert await network.dropped() == before
 
     world.run(body())
 
