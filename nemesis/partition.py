@@ -83,7 +83,7 @@ class PartitionFault:
         """Finds the leader if the shape needs it, and cuts the links."""
         hits_leader = self.shape in SHAPES and SHAPES[self.shape].every_second
         leader = await (find_leader(context) if hits_leader else context.leader(LEADER_NAME_S))
-        cut = self.resolve(context.cluster.nodes, leader)
+        cut = self._cut_with_traffic(context, leader)
         self.before = await context.cluster.network.dropped()
         # Noted before the call, so that `end` undoes a cut that failed halfway.
         self.cut = cut
@@ -100,6 +100,15 @@ class PartitionFault:
             data["reject"] = True
         reset = ", answered with TCP resets" if self.reject else ""
         return Resolved(cut.words(leader if context.led else None) + reset, data)
+
+    def _cut_with_traffic(self, context: FaultContext, leader: str | None) -> Cut:
+        """The planned cut. If its links are not in use, the same shape on other nodes."""
+        for _ in self.order:
+            cut = self.resolve(context.cluster.nodes, leader)
+            if not context.traffic or any(map(context.traffic.get, cut.links)):
+                return cut
+            self.order = (*self.order[1:], self.order[0])
+        return self.resolve(context.cluster.nodes, leader)
 
     async def apply(self, context: FaultContext) -> None:
         """Cuts the links."""

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import random
 import time
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
-from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.cluster import Cluster, Link, Place, ServerSpec
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.operations import Call, Completion, History
 from harness.core.reference_counts import ReferenceCounts
@@ -400,6 +401,8 @@ class FaultContext:
     id: str
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     """What the active faults of the run need, such as servers that must stay down."""
+    traffic: Mapping[Link, int] = field(default_factory=dict)
+    """The packets on each link shortly before the fault. Empty if they were not counted."""
 
     @property
     def led(self) -> bool:
@@ -409,10 +412,16 @@ class FaultContext:
     async def leader(self, timeout_s: float = 1.0) -> str | None:
         """The leader of the highest term among the nodes that answer. None if there is none.
 
-        If the target cannot report its leader, this is a guess: each fault gets the next node in
-        turn. So at least some of the faults are likely to hit the leader.
+        If the target cannot report its leader, this is a guess: the node that clearly sends and
+        receives the most packets. If there is none, each fault gets the next node in turn.
         """
         if not isinstance(self.target, HasLeader):
+            packets: Counter[str] = Counter()
+            for link, count in self.traffic.items():
+                packets.update(dict.fromkeys(link, count))
+            match packets.most_common(2):
+                case [(busiest, most), (_, fewer)] if most > 1.25 * fewer:
+                    return busiest
             number = int("".join(filter(str.isdigit, self.id)) or 0)
             return self.cluster.nodes[number % len(self.cluster.nodes)]
         status = await self.leading(timeout_s)

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import random
+from dataclasses import replace
+from typing import cast
 
 import pytest
 
 from harness.core.cluster import LinkBehaviour
 from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec
+from harness.core.protocols import Target
 from harness.core.values import Record, Value
 from harness.nemesis.partition import Partition
 from harness.nemesis.selectors import DOWN
@@ -244,3 +247,24 @@ def test_shapes_that_need_more_nodes(shape: str, nodes: int, least: int) -> None
     names = tuple(f"n{number}" for number in range(nodes))
     with pytest.raises(UsageError, match=f"needs at least {least} nodes, not {nodes}"):
         Partition().plan(random.Random(1), names, 60 * 10**9, shape)
+
+
+def star(centre: str) -> dict[tuple[str, str], int]:
+    """The traffic of a leader whose followers do not talk to each other."""
+    return {link: 40 for it in ORDER if it != centre for link in ((it, centre), (centre, it))}
+
+
+@pytest.mark.parametrize("centre", ORDER)
+def test_a_bridge_cuts_links_that_are_in_use(centre: str) -> None:
+    cluster = FakeCluster()
+    where = replace(context(cluster, FakeTarget(cluster, crowned=None)), traffic=star(centre))
+    fault = Partition().fault(FaultSpec("partition", {"shape": "bridge", "order": ORDER}))
+    assert centre in run(fault.begin(where)).words.partition(" (")[0]
+
+
+@pytest.mark.parametrize("centre", ORDER)
+def test_the_busiest_node_is_the_guess_for_the_leader(centre: str) -> None:
+    where = context(FakeCluster(), cast(Target, object()), "P1")
+    assert run(replace(where, traffic=star(centre)).leader()) == centre
+    mesh = {link: count for it in ORDER for link, count in star(it).items()}
+    assert run(replace(where, traffic=mesh).leader()) == run(where.leader()) == "n2"
