@@ -8,6 +8,7 @@ Followers refuse all calls, and talk to each other only during an election.
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +25,7 @@ SERVICES = {
 def options(name: str, *, bug: bool) -> dict[str, Any]:
     """The options of ``harness.run`` for a service."""
     client, workload = SERVICES[name]
-    server = f"python3 {HERE / name}.py {{address}} {{peers:7000}} {{data}}"
+    server = f"{sys.executable} {HERE / name}.py {{address}} {{peers:7000}} {{data}}"
     return {
         "server": f"{server} --bug" if bug else server,
         "client": f"{HERE}/clients.py:{client}",

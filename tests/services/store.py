@@ -7,12 +7,19 @@ from replica import Replica
 
 class Store(Replica):
     election_s = 4.0
+    returns = False
 
     def __init__(self):
         super().__init__()
         self.returns = self.bug and self.vote == self.me
-        if self.returns or not self.term:  # the first election does not wait
+        self.postpone()
+        if not self.term:  # the first election is quick
             self.due -= self.election_s
+
+    def postpone(self):
+        super().postpone()
+        if self.returns:
+            self.due = 0
 
     def apply(self, f, key, value):
         return self.state.get(key) if f == "read" else self.state.update({key: value})
