@@ -202,8 +202,7 @@ def windows(rng: random.Random, load_ns: int, intensity: str = "normal") -> tupl
             f"--time-limit {load_ns / SECOND:g} is too short for a fault: "
             f"give {SHORTEST_LOAD_NS // SECOND} s or more, or --nemesis none"
         )
-    first = min(max(2 * SECOND, load_ns * 8 // 100), load_ns // 4)
-    last = load_ns - max(SECOND, load_ns * 8 // 100)
+    first, last = fault_time(load_ns)
     draw, gaps = rng.randint, (2 * SECOND, 4 * SECOND)
     if intensity == "brutal":
         draw, gaps = partial(log_uniform, rng), (SECOND // 10, 2 * SECOND)
@@ -223,6 +222,12 @@ def windows(rng: random.Random, load_ns: int, intensity: str = "normal") -> tupl
         found.append(Window(_whole_ms(at), _whole_ms(duration)))
         at += duration + gap
     return tuple(found)
+
+
+def fault_time(load_ns: int) -> tuple[int, int]:
+    """The part of the load in which faults take place: its beginning and its end."""
+    first = min(max(2 * SECOND, load_ns * 8 // 100), load_ns // 4)
+    return first, load_ns - max(SECOND, load_ns * 8 // 100)
 
 
 def log_uniform(rng: random.Random, low: int, high: int) -> int:

@@ -52,6 +52,7 @@ SHAPES: Mapping[str, Variant] = {
         )
         for name, shape in TWO_WAY.items()
     },
+    "all": Variant("every node against all others", by_name=True),
     RANDOM: Variant("random directed links, at least one at every node"),
 }
 
@@ -113,6 +114,8 @@ def lay(shape: str, order: tuple[str, ...], way: str) -> Cut:
     plain = shape.removeprefix(ONE_WAY)
     if plain == _RING:
         return _ring(order, way)
+    if plain == "all":
+        return Cut(tuple((it,) for it in order), (between(order, order),), " | ".join(order))
     size, few, many = len(order), minority(len(order)), majority(len(order))
     counts = {"halves": size // 2, "leader-minority": few, "leader-majority": many, "bridge": few}
     count = counts.get(plain, 1)

@@ -222,6 +222,8 @@ class Plan:
         checkers: the names of the checks. Checks that need data which this target does not provide
             are left out.
         promise: what the target promises, if the harness knows it.
+        adapts: whether faults wait for the system's failovers, so that they may last longer and
+            begin later than planned.
     """
 
     spec: RunSpec
@@ -234,10 +236,11 @@ class Plan:
     shrunk_from: str = ""
     checkers: tuple[str, ...] = ()
     promise: str = ""
+    adapts: bool = False
 
     @property
     def clients(self) -> tuple[str, ...]:
-        """The node that each client thread calls."""
+        """The own node of each client thread."""
         if self.script is not None:
             return self.script.clients
         return tuple(self.nodes[it % len(self.nodes)] for it in range(self.spec.concurrency))

@@ -32,11 +32,7 @@ def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) 
     links. The record of a partition lists in ``resolved["drops"]``, for each receiver, the senders
     whose packets are dropped.
     """
-    cut: set[tuple[object, str]] = set()
-    for fault in faults:
-        drops = fault.resolved.get("drops")
-        for receiver, senders in drops.items if isinstance(drops, Record) else ():
-            cut |= {(it, receiver) for it in senders} if isinstance(senders, tuple) else set()
+    cut = _cut_links(faults)
     found, ahead = {node}, [node]
     while ahead:
         one = ahead.pop()
@@ -44,6 +40,30 @@ def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) 
         found |= new
         ahead += new
     return frozenset(found)
+
+
+def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str]:
+    """The majority that can continue after a fault has stopped or separated all other nodes.
+
+    Empty if there is none, or if the fault is of another kind. After a one-way cut, for example,
+    the old leader may prevent an election.
+    """
+    if fault.kind in ("kill", "power", "pause", "restart"):
+        sides = [frozenset(nodes) - {*fault.hit}]
+    else:
+        cut = _cut_links([fault])
+        two_way = all((to, source) in cut for source, to in cut)
+        sides = [reachable([fault], nodes, it) for it in nodes if two_way]
+    return next((it for it in sides if len(nodes) / 2 < len(it) < len(nodes)), frozenset())
+
+
+def _cut_links(faults: Sequence[FaultRecord]) -> set[tuple[object, object]]:
+    cut: set[tuple[object, object]] = set()
+    for fault in faults:
+        drops = fault.resolved.get("drops")
+        for receiver, senders in drops.items if isinstance(drops, Record) else ():
+            cut |= {(it, receiver) for it in senders} if isinstance(senders, tuple) else set()
+    return cut
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,11 +15,12 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from harness.core.cluster import Cluster
-from harness.core.operations import CHANGES, Call, Completion, Outcome
+from harness.core.operations import CHANGES, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, Target, Workload
 from harness.core.tasks import first_cause
 from harness.core.values import Value
 from harness.engine.journal import Journal
+from harness.engine.routes import INDEPENDENT, Route
 
 FAILURE_PAUSE_S = 0.05
 """How long a thread waits after a definite failure. A dead node refuses calls at once, and would
@@ -32,6 +33,13 @@ NAP_S = 0.5
 """The longest time that a thread sleeps at once, so that it notices when the load is stopped."""
 
 BURST_EVERY = 16
+
+GUEST_S = 0.5
+"""How long a thread waits for an answer from another node than its own.
+
+Then the call continues in the background. Otherwise all threads would wait for a leader that is cut
+off, and none would call the new leader.
+"""
 
 LATE_S = 0.1
 """How long a thread pauses between calls after the planned end of the load.
@@ -144,8 +152,21 @@ class ReadAfterWrite:
 
 
 @dataclass(slots=True)
+class _Session:
+    """The client of a thread at one node, and its process. ``call`` is a call in the background."""
+
+    process: int
+    client: Client | None = None
+    call: asyncio.Task[None] | None = None
+
+
+@dataclass(slots=True)
 class Worker:
-    """A client thread. It always calls the same node, so every side of a partition has clients."""
+    """A client thread. Without a ``route``, it calls only its own node.
+
+    It is a different process at each node, because some systems promise an order only to a client
+    that stays at one node.
+    """
 
     thread: int
     node: str
@@ -161,6 +182,9 @@ class Worker:
     Therefore two threads never use the same process number.
     """
     pairs: ReadAfterWrite | None = None
+    route: Route | None = None
+    _sessions: dict[str, _Session] = field(default_factory=dict)
+    _processes: int = 0
 
     async def run(
         self,
@@ -178,9 +202,15 @@ class Worker:
             stopped: whether the load was stopped early.
             is_avoided: whether clients must not call the given node for now.
         """
-        with first_cause():
-            async with asyncio.TaskGroup() as extra_calls:
-                await self._run(extra_calls, until_s, busy, stopped, is_avoided)
+        self._sessions[self.node] = _Session(self._new_process())
+        try:
+            with first_cause():
+                async with asyncio.TaskGroup() as extra_calls:
+                    await self._run(extra_calls, until_s, busy, stopped, is_avoided)
+        finally:
+            for session in self._sessions.values():
+                if session.client is not None:
+                    await session.client.close()
 
     async def _run(
         self,
@@ -190,56 +220,70 @@ class Worker:
         stopped: Callable[[], bool],
         is_avoided: Callable[[str], bool],
     ) -> None:
-        process = newest = self.thread
-        client: Client | None = None
-        used_s = 0.0  # the last slot, if a read of a changed key replaced its call
-        try:
-            while not stopped():
-                now_s = self.journal.now() / 1e9
-                due_s = self.pace.due_s(self.thread, max(now_s, used_s))
-                if due_s >= until_s and not busy():
-                    return
-                if due_s - now_s > NAP_S:
-                    await asyncio.sleep(NAP_S)
-                    continue
-                call: Call | None = None
-                if self.pairs is None:
-                    await asyncio.sleep(due_s - now_s)
-                elif call := await self.pairs.wait(self.thread, self.node, due_s - now_s):
-                    used_s = due_s + 1e-6
-                if is_avoided(self.node):
-                    await asyncio.sleep(POLL_S)
-                    continue
-                call = call or self.workload.next(self.thread)
-                if call is None:
-                    return
-                for _ in range(self.pace.extra(self.thread)):
-                    # These calls overlap, so each needs its own process.
-                    if other := self.workload.next(self.thread):
-                        newest += self.stride
-                        extra_calls.create_task(self._once(newest, other))
-                if client is None:
-                    client = self.target.client(self.cluster, self.node, process)
-                completion = await perform(
-                    self.journal, client, process, self.node, call, self.timeout_s
-                )
-                self.workload.ended(call, completion)
-                if self.pairs and completion.outcome is Outcome.OK and call.f in CHANGES:
-                    self.pairs.changed(self.thread, self.node, call.key)
-                if completion.outcome is Outcome.INFO:
-                    await client.close()
-                    newest += self.stride
-                    client, process = None, newest
-                elif completion.outcome is Outcome.FAIL:
-                    await asyncio.sleep(FAILURE_PAUSE_S)
-        finally:
-            if client is not None:
-                await client.close()
+        def is_taken(node: str) -> bool:
+            last = self._sessions[node].call if node in self._sessions else None
+            return is_avoided(node) or (last is not None and not last.done())
 
-    async def _once(self, process: int, call: Call) -> None:
-        client = self.target.client(self.cluster, self.node, process)
+        used_s = 0.0  # the last slot, if a read of a changed key replaced its call
+        while not stopped():
+            now_s = self.journal.now() / 1e9
+            due_s = self.pace.due_s(self.thread, max(now_s, used_s))
+            if due_s >= until_s and not busy():
+                return
+            if due_s - now_s > NAP_S:
+                await asyncio.sleep(NAP_S)
+                continue
+            call: Call | None = None
+            if self.pairs is None:
+                await asyncio.sleep(due_s - now_s)
+            elif call := await self.pairs.wait(self.thread, self.node, due_s - now_s):
+                used_s = due_s + 1e-6
+            if is_avoided(self.node):
+                await asyncio.sleep(POLL_S)
+                continue
+            call = call or self.workload.next(self.thread)
+            if call is None:
+                return
+            node = self.route.choose(call, due_s, is_taken) if self.route else self.node
+            for _ in range(self.pace.extra(self.thread)):
+                # These calls overlap, so each needs its own process.
+                if other := self.workload.next(self.thread):
+                    extra_calls.create_task(self._once(self._new_process(), node, other))
+            if node not in self._sessions:
+                self._sessions[node] = _Session(self._new_process())
+            if node == self.node or call.f not in INDEPENDENT:
+                await self._call(node, call)
+            else:
+                task = self._sessions[node].call = extra_calls.create_task(self._call(node, call))
+                await asyncio.wait([task], timeout=GUEST_S)
+
+    def _new_process(self) -> int:
+        self._processes += 1
+        return self.thread + (self._processes - 1) * self.stride
+
+    async def _call(self, node: str, call: Call) -> None:
+        session = self._sessions[node]
+        if session.client is None:
+            session.client = self.target.client(self.cluster, node, session.process)
+        client = session.client
+        done = await perform(self.journal, client, session.process, node, call, self.timeout_s)
+        self.workload.ended(call, done)
+        if self.pairs and done.outcome is Outcome.OK and call.f in CHANGES:
+            self.pairs.changed(self.thread, node, call.key)
+        if self.route and is_answer(done.outcome, done.error):
+            self.route.answered(call, node)
+        elif self.route and done.outcome is Outcome.FAIL:
+            self.route.refused(call, node, self.journal.now() / 1e9)
+        if done.outcome is Outcome.INFO:
+            await client.close()
+            session.client, session.process = None, self._new_process()
+        elif done.outcome is Outcome.FAIL:
+            await asyncio.sleep(FAILURE_PAUSE_S)
+
+    async def _once(self, process: int, node: str, call: Call) -> None:
+        client = self.target.client(self.cluster, node, process)
         try:
-            done = await perform(self.journal, client, process, self.node, call, self.timeout_s)
+            done = await perform(self.journal, client, process, node, call, self.timeout_s)
         finally:
             await client.close()
         self.workload.ended(call, done)

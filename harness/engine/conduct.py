@@ -33,6 +33,7 @@ from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
@@ -240,20 +241,22 @@ async def _load(
     stop = asyncio.Event()
     with first_cause():
         async with asyncio.TaskGroup() as group:
-            nemesis = group.create_task(injector.run(run.plan.schedule), name="nemesis")
+            faults = injector.run(run.plan.schedule, spec if run.plan.adapts else None)
+            nemesis = group.create_task(faults, name="nemesis")
             clients = []
-            for thread in range(spec.concurrency):
+            for thread, node in enumerate(nodes):
                 worker = Worker(
                     thread=thread,
-                    node=nodes[thread % len(nodes)],
+                    node=node,
                     cluster=cluster,
                     target=run.target,
                     workload=workload,
                     journal=journal,
                     pace=pace,
                     timeout_s=spec.operation_timeout_s,
-                    stride=spec.concurrency,
+                    stride=len(nodes),
                     pairs=pairs,
+                    route=Route(node, run.plan.nodes) if by_time else None,
                 )
                 calls = worker.run(
                     spec.time_limit_s, lambda: not injector.done, stop.is_set, injector.is_avoided

@@ -16,12 +16,15 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from harness.core.cluster import Cluster
+from harness.core.cluster import Cluster, CountsTraffic, Link
 from harness.core.errors import HarnessError
 from harness.core.faults import FaultRecord, FaultStep, Proof
-from harness.core.protocols import Fault, FaultContext, Nemesis, Resolved, Target
+from harness.core.plan import RunSpec
+from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, ReferenceCounts
 from harness.core.tasks import shielded
+from harness.core.units import SECOND
+from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
 
 BEGIN_LIMIT_S = 60.0
@@ -32,6 +35,9 @@ END_LIMIT_S = 60.0
 ``BEGIN_LIMIT_S`` is the limit for beginning a fault, and ``PROVE_LIMIT_S`` the limit for checking
 its effect. Most faults have shorter limits of their own, with error messages that name the cause.
 """
+
+TRAFFIC_S = 0.3
+"""How long packets are counted before a fault."""
 
 _NOT_YET = Proof(False, "not checked yet")
 
@@ -65,12 +71,21 @@ class Injector:
         """Whether clients must not call this node for now, because of a fault."""
         return any(node in nodes for nodes in self._claims.of(NO_NEW_CALLS).by_fault.values())
 
-    async def run(self, schedule: tuple[FaultStep, ...]) -> None:
-        """Injects all faults. Returns only when they are undone, even if it is cancelled."""
+    async def run(self, schedule: tuple[FaultStep, ...], adapt_to: RunSpec | None = None) -> None:
+        """Injects all faults. Returns only when they are undone, even if it is cancelled.
+
+        With ``adapt_to``, faults wait for failovers within the time limits of these options.
+        """
         try:
-            async with asyncio.TaskGroup() as group:
-                for step in schedule:
-                    group.create_task(self._in_turn(step), name=step.id)
+            if adapt_to is None:
+                async with asyncio.TaskGroup() as group:
+                    for step in schedule:
+                        group.create_task(self._in_turn(step), name=step.id)
+            else:
+                adaptive = AdaptiveSchedule(
+                    self.journal, self.cluster.nodes, self._in_turn, self._pause
+                )
+                await adaptive.run(schedule, adapt_to)
             # An overlapping fault may have kept others from being undone. It is over, so try again.
             failed, self._not_undone = self._not_undone, []
             for fault in failed:
@@ -80,20 +95,41 @@ class Injector:
             if self._begun:
                 self.journal.phase("heal")
 
-    async def _in_turn(self, step: FaultStep) -> None:
+    async def _in_turn(self, step: FaultStep, hold: Hold | None = None) -> None:
+        traffic = await self._traffic(step)
         await self._pause((step.at_ns - self.journal.now()) / 1e9)
         async with self._turns[step.fault.kind]:
             if not self._stop.is_set():
-                await self._step(step)
+                await self._step(step, traffic, hold)
 
-    async def _pause(self, seconds: float) -> None:
+    async def _traffic(self, step: FaultStep) -> Mapping[Link, int]:
+        """Counts who talks to whom just before a fault, if the fault depends on it.
+
+        Nothing is counted if this would delay the fault, or while other faults are active.
+        """
+        network = self.cluster.network
+        needed = step.fault.kind == "partition" or not isinstance(self.target, HasLeader)
+        left_s = (step.at_ns - self.journal.now()) / SECOND
+        if not isinstance(network, CountsTraffic) or not needed or left_s < TRAFFIC_S:
+            return {}
+        stopped = await self._pause(left_s - RECOVERED_NS / SECOND)
+        if stopped or any(it.ended_ns is None for it in self.records.values()):
+            return {}
+        try:
+            return await network.traffic(TRAFFIC_S)
+        except (HarnessError, OSError, TimeoutError):
+            return {}  # the fault itself reports a firewall that does not work
+
+    async def _pause(self, seconds: float) -> bool:
+        """Sleeps, unless the faults are stopped. Returns whether they are."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._stop.wait()
+        return self._stop.is_set()
 
-    async def _step(self, step: FaultStep) -> None:
+    async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
-        context = FaultContext(self.cluster, self.target, step.id, self._claims)
+        context = FaultContext(self.cluster, self.target, step.id, self._claims, traffic)
         record = FaultRecord(
             id=step.id,
             kind=step.fault.kind,
@@ -108,7 +144,10 @@ class Injector:
         try:
             record = await self._begin(fault, context, record)
             if record.began_ns is not None:
-                await self._pause(step.duration_ns / 1e9)
+                if hold is None:
+                    await self._pause(step.duration_ns / 1e9)
+                else:
+                    record = await hold(record)
                 record = replace(record, bit=await self._prove(fault, context))
         finally:
             # Shielded, because a cancellation must not interrupt the undoing that it causes.

@@ -20,18 +20,34 @@ The thread cannot have waited for an answer between them, because no answer is t
 
 def script_of(plan: Plan, history: History) -> Script:
     """Creates a script with all calls of a recorded run. ``plan`` is the plan of that run."""
-    clients = plan.clients
+    clients, threads = _threads(plan, history)
     calls: list[ScriptedCall] = []
     final: list[tuple[str, Call]] = []
     for operation in history.operations:
         if not operation.final:
-            thread = operation.process % len(clients)
-            calls.append(ScriptedCall(thread, operation.start, operation.call))
+            calls.append(ScriptedCall(threads[operation.index], operation.start, operation.call))
         else:
             place = operation.process % len(plan.nodes)
             node = (operation.node or plan.nodes[place]).removesuffix(OR_PEER)
             final.append((node, operation.call))
     return Script(clients, tuple(calls), tuple(final))
+
+
+def _threads(plan: Plan, history: History) -> tuple[tuple[str, ...], dict[int, int]]:
+    """The node of each thread of a script, and the thread of each operation by its index.
+
+    A thread of a script stays at its node. So the calls that a thread of the run made at another
+    node get a thread of their own.
+    """
+    clients = plan.clients
+    numbers = {pair: pair[0] for pair in enumerate(clients)}
+    threads = {}
+    for it in history.operations:
+        if not it.final:
+            thread, node = it.process % len(clients), (it.node or "").removesuffix(OR_PEER)
+            pair = thread, node if node in plan.nodes else clients[thread]
+            threads[it.index] = numbers.setdefault(pair, len(numbers))
+    return tuple(node for _, node in numbers), threads
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,16 +66,17 @@ class Divergence:
 
 
 def divergence(
-    plan: Plan, then: History, now: History, *, exact: bool = False
+    plan: Plan, then: History, now: History, *, exact: bool = False, original: Plan | None = None
 ) -> Divergence | None:
     """Finds the earliest operation that differs between two runs of one plan.
 
     ``then`` is the history of the first run, and ``now`` that of the second. Operations differ if
     their calls or answers differ. With ``exact``, their times must be equal, too. Returns None if
     there is no difference.
+
+    ``original`` is the plan of the first run, if ``plan`` has a script that was made from that run.
     """
-    threads = len(plan.clients)
-    first, second = _by_client(then, threads), _by_client(now, threads)
+    first, second = _by_client(original or plan, then), _by_client(plan, now)
     found: list[tuple[int, Divergence]] = []
     for client in sorted(first.keys() | second.keys()):
         for one, other in zip_longest(first.get(client, ()), second.get(client, ())):
@@ -72,14 +89,15 @@ def divergence(
     return min(found, key=lambda pair: pair[0])[1] if found else None
 
 
-def _by_client(history: History, threads: int) -> dict[int, list[Operation]]:
+def _by_client(plan: Plan, history: History) -> dict[int, list[Operation]]:
     """The operations of each client thread in order, by the thread's number.
 
     Each final read has an entry of its own, under its process number.
     """
+    _, threads = _threads(plan, history)
     by_client: defaultdict[int, list[Operation]] = defaultdict(list)
     for item in history.operations:
-        by_client[item.process if item.final else item.process % threads].append(item)
+        by_client[threads.get(item.index, item.process)].append(item)
     return by_client
 
 

@@ -84,7 +84,10 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     for name in asked:
         if name.partition(":")[0] not in seen:
             yield f"no {name} fault was injected, because the load was too short"
-    doubts = {fault.id: [*_fault_reasons(fault)] for fault in record.faults}
+    doubts = {
+        fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
+        for fault in record.faults
+    }
     failed = [fault for fault in record.faults if doubts[fault.id]]
     harmless = len(failed) <= MAX_INEFFECTIVE_SHARE * len(record.faults) and all(
         it.undone for it in failed
@@ -133,8 +136,24 @@ def _too_few_writes(record: RunRecord) -> str:
 
 
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
-    """Whether a fault stopped at least this number of servers."""
+    """Whether a fault stopped at least this number of servers, or separated all of them."""
+    if fault.kind == "partition":
+        return fault.resolved.get("shape") == "all"
     return fault.kind in STOPPING and len({*nodes} & {*fault.hit}) >= number
+
+
+def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
+    """Whether a fault had no effect while another one kept servers from sending or writing.
+
+    This is no reason to doubt the run, if another fault of the same nemesis took effect.
+    """
+    if fault.took_effect.holds or fault.began_ns is None or not fault.healed.holds:
+        return False
+    effective = [it for it in faults if it.took_effect.holds]
+    return any(it.kind == fault.kind for it in effective) and any(
+        it.kind in STOPPING and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
+        for it in effective
+    )
 
 
 def nothing_compared(operations: Sequence[Operation]) -> str:

@@ -36,8 +36,10 @@ from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
 from harness.core.units import SECOND
 from harness.engine import PreparedRun
+from harness.engine.failovers import as_it_happened
 from harness.engine.scripts import Scripted
-from harness.nemesis.planner import thinned
+from harness.nemesis.combined import combined
+from harness.nemesis.planner import Family, thinned
 from harness.runs import plugins
 from harness.runs.plugins import variant_of
 from harness.runs.requirements import (
@@ -92,6 +94,7 @@ def prepare(spec: RunSpec) -> PreparedRun:
             spec.promise, chosen_checkers(workload, target, picked.runtime)
         ),
         promise="" if spec.client else target.promise,
+        adapts=spec.intensity != "brutal" and not isinstance(picked.runtime, OwnsEventLoop),
     )
     return PreparedRun(plan, picked.runtime, target, workload, nemeses)
 
@@ -117,7 +120,7 @@ def prepare_again(plan: Plan) -> PreparedRun:
 
 
 def plan_of(record: RunRecord) -> Plan:
-    """The plan of a stored run.
+    """The plan of a stored run, with the times that its faults really had.
 
     Raises:
         UsageError: the run has no plan, or no operation.
@@ -128,7 +131,7 @@ def plan_of(record: RunRecord) -> Plan:
         raise UsageError(
             f"{record.folder}: The run has no operations. Repeat it with its command instead."
         )
-    return record.plan
+    return as_it_happened(record.plan, record.faults)
 
 
 # -- plug-ins and nodes -------------------------------------------------------------------------
@@ -268,19 +271,26 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
 def make_schedule(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> tuple[FaultStep, ...]:
     """Plans the faults of all nemeses, in order of time.
 
-    If too many faults would overlap, some are left out. Each nemesis has its own random stream, so
-    its random choices do not depend on the other nemeses.
+    Each nemesis has its own random stream, so its random choices do not depend on the others.
 
     Raises:
         UsageError: a nemesis needs more nodes.
     """
-    steps: list[FaultStep] = []
-    duration_ns = round(spec.time_limit_s * SECOND)
-    for name in spec.nemeses:
-        family, variant = variant_of(name)
-        rng = derive(spec.seed, f"nemesis/{family}")
-        steps += nemeses[family].plan(rng, spec.node_names, duration_ns, variant, spec.intensity)
-    return thinned(derive(spec.seed, "schedule"), steps, spec.intensity)
+    load_ns = round(spec.time_limit_s * SECOND)
+    variants = dict(map(variant_of, spec.nemeses))
+    streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
+
+    def plan(name: str, variant: str | None) -> tuple[FaultStep, ...]:
+        return nemeses[name].plan(streams[name], spec.node_names, load_ns, variant, spec.intensity)
+
+    # A plug-in that chooses the times of its faults itself keeps them.
+    shared = {name: it for name, it in variants.items() if type(nemeses[name]).plan is Family.plan}
+    rng = derive(spec.seed, "schedule")
+    if len(shared) < 2 or spec.intensity == "brutal":
+        shared = {}
+    steps = combined(rng, shared, plan, load_ns) if shared else ()
+    own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
+    return thinned(rng, (*steps, *own), spec.intensity) if own else steps
 
 
 # -- checks -------------------------------------------------------------------------------------

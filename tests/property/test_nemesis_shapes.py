@@ -175,7 +175,7 @@ def test_words_name_all_nodes_and_the_leader(
 def test_every_shape_is_a_variant() -> None:
     nemesis = Partition()
     assert set(nemesis.variants) >= set(SHAPES)
-    assert set(nemesis.possible(9)) == set(SHAPES)
+    assert {*nemesis.possible(9), "all"} == set(SHAPES)
     assert nemesis.possible(1) == []
     assert "majority-ring" not in nemesis.possible(3)
     assert "one-way-majority-ring" in nemesis.possible(3)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any, cast
 
 from harness.core.cluster import Cluster
@@ -14,7 +15,7 @@ from harness.core.operations import Call, Complete, Completion, Event, Invoke, O
 from harness.core.protocols import Client, FaultContext, Nemesis, Resolved, Target, Workload
 from harness.engine.journal import Journal
 
-NO_CLUSTER = cast(Cluster, None)
+NO_CLUSTER = cast(Cluster, SimpleNamespace(network=None))
 
 
 @dataclass

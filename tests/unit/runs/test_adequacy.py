@@ -272,3 +272,24 @@ def test_one_key_that_is_not_found_at_the_end_may_be_lost(error):
     operations = final_reads([FAIL] + [Outcome.OK] * 19, error)
     (reason,) = adequacy(record(operations, [], nemeses=())).reasons
     assert "may be lost" in reason
+
+
+def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
+    operations = [*MANY, DURING, AFTER]
+    idle, effective = fault("P2", bit=False), fault("P1", 20, 30)
+    kill = fault("K1", kind="kill")
+    assert adequacy(record(operations, [effective, idle, kill])).adequate
+    earlier = fault("K1", 40, 50, kind="kill")
+    for faults in ([effective, idle, earlier], [idle, kill]):
+        assert "had no effect" in adequacy(record(operations, faults)).reasons[0]
+
+
+def test_no_operation_has_to_succeed_while_all_nodes_are_separated() -> None:
+    assert adequacy(record([*MANY, AFTER], [fault("F1", resolved={"shape": "all"})])).adequate
+
+
+def test_a_run_that_passes_names_elements_that_may_be_lost() -> None:
+    queue = CheckResult("queue", Verdict.VALID, "fine", figures={"lost_or_taken": 2})
+    assert ending(GOOD, (queue,)).sentence.endswith(
+        "2 acknowledged elements never came out, but unanswered dequeues may have taken them."
+    )

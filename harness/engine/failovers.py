@@ -1,0 +1,182 @@
+"""Adapts the times of faults to how fast the system recovers, in runs on real nodes.
+
+A plan cannot know how long a failover takes. A fault that ends earlier tests little, because no new
+leader accepts writes. So the engine watches the acknowledged writes, and waits for them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from harness.core.faults import FaultRecord, FaultStep
+from harness.core.operations import OR_PEER, READS, is_answer
+from harness.core.plan import Plan, RunSpec
+from harness.core.reachability import spared_majority
+from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.engine.journal import Journal
+
+POLL_S = 0.05
+HOLD_NS = 3 * SECOND // 2
+"""How long a fault continues after the failover, so that the new leader accepts some writes."""
+SHORT_NS = SECOND
+"""A shorter fault is meant to end during an election. It waits only if no fault has waited yet."""
+RECOVERED_NS = SECOND // 2
+"""The system serves for at least this time before a fault, so that its packets can be counted."""
+TAIL_NS = SECOND
+"""How long the load continues after the last fault."""
+
+FAILOVER, HELD = "failover_ms", "held_ns"
+"""Keys in ``FaultRecord.resolved``: the time until a write was acknowledged again, and the time for
+which the fault was held instead of its planned duration."""
+
+Hold = Callable[[FaultRecord], Awaitable[FaultRecord]]
+"""Waits until a fault is to end. Returns its record with what was seen meanwhile."""
+
+
+def periods(schedule: Iterable[FaultStep]) -> list[list[FaultStep]]:
+    """Groups the faults that overlap. Groups and faults are in order of time."""
+    found: list[list[FaultStep]] = []
+    end_ns = -1
+    for step in sorted(schedule, key=lambda it: it.at_ns):
+        if step.at_ns >= end_ns:
+            found.append([])
+        found[-1].append(step)
+        end_ns = max(end_ns, step.at_ns + step.duration_ns)
+    return found
+
+
+def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
+    """The plan with the faults that a run injected, at their real times. It no longer adapts."""
+    if not plan.adapts:
+        return plan
+    records, schedule = {it.id: it for it in faults}, []
+    for step in plan.schedule:
+        if fault := records.get(step.id):
+            held_ns = fault.resolved.get(HELD)
+            duration_ns = held_ns if isinstance(held_ns, int) else step.duration_ns
+            schedule.append(replace(step, at_ns=fault.asked_ns, duration_ns=duration_ns))
+    kinds = {it.fault.kind for it in schedule}
+    end_ns = max((it.ended_ns or 0 for it in faults), default=0) + TAIL_NS
+    spec = replace(
+        plan.spec,
+        nemeses=tuple(it for it in plan.spec.nemeses if it.partition(":")[0] in kinds),
+        time_limit_s=max(plan.spec.time_limit_s, round(end_ns / SECOND, 1)),
+    )
+    return replace(plan, spec=spec, schedule=tuple(schedule), adapts=False)
+
+
+@dataclass(slots=True)
+class AdaptiveSchedule:
+    """Decides when each fault begins and ends.
+
+    Attributes:
+        inject: injects a fault at its time, and returns when the fault is undone.
+        pause: sleeps for some seconds. It returns True at once if the run was stopped.
+        patience_ns: the longest wait. It becomes 0 after a wait without success, because this
+            system may have no failover at all.
+        end_ns: the end of the load. A wait without success moves it back.
+    """
+
+    journal: Journal
+    nodes: Sequence[str]
+    inject: Callable[[FaultStep, Hold | None], Coroutine[Any, Any, None]]
+    pause: Callable[[float], Awaitable[bool]]
+    patience_ns: int = 0
+    end_ns: int = 0
+    _seen: bool = False
+
+    async def run(self, schedule: Iterable[FaultStep], spec: RunSpec) -> None:
+        """Runs one period of faults after the other, each when the system has recovered.
+
+        Periods that would begin after the load are left out, unless a nemesis had no fault yet.
+        """
+        self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
+        self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
+        ended_ns, kinds, left_out = 0, set[str](), list[str]()
+        for period in periods(schedule):
+            new = {it.fault.kind for it in period} - kinds
+            if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
+                await self._write(self.nodes, ended_ns, "after the fault")
+            if await self.pause(0):
+                return
+            at_ns = max(period[0].at_ns, self.journal.now() + RECOVERED_NS)
+            if new or at_ns + TAIL_NS < self.end_ns:
+                await self._period(period, at_ns)
+                ended_ns, kinds = self.journal.now(), kinds | new
+            else:
+                left_out += [it.id for it in period]
+        if left_out:
+            self.journal.note(f"No time was left for {' '.join(left_out)}. Raise --time-limit.")
+        if ended_ns and ended_ns + TAIL_NS > load_ns:
+            await self._until(ended_ns + TAIL_NS)
+
+    async def _period(self, period: list[FaultStep], at_ns: int) -> None:
+        """Injects faults that overlap. The others begin only after the first one's failover."""
+        first, *others = period
+        alone_ns = others[0].at_ns - first.at_ns if others else first.duration_ns
+
+        def begin_others() -> None:
+            late_ns = self.journal.now() - first.at_ns - alone_ns
+            for step in others:
+                group.create_task(self.inject(replace(step, at_ns=step.at_ns + late_ns), None))
+            others.clear()
+
+        async def hold(fault: FaultRecord) -> FaultRecord:
+            began_ns = self.journal.now()
+            await self._until(began_ns + alone_ns)
+            served_ns = await self._failover(fault, first.duration_ns)
+            begin_others()
+            await self._until(self.journal.now() + first.duration_ns - alone_ns)
+            figures = {}
+            if served_ns is not None:
+                await self._until(served_ns + HOLD_NS)
+                figures[FAILOVER] = (served_ns - (fault.began_ns or 0)) // MILLISECOND
+            figures[HELD] = self.journal.now() - began_ns
+            return replace(fault, resolved={**fault.resolved, **figures})
+
+        async with asyncio.TaskGroup() as group:
+            await self.inject(replace(first, at_ns=at_ns), hold)
+            begin_others()  # if the first fault could not begin
+
+    async def _until(self, at_ns: int) -> None:
+        await self.pause((at_ns - self.journal.now()) / SECOND)
+
+    async def _failover(self, fault: FaultRecord, planned_ns: int) -> int | None:
+        """Waits until the majority that a fault has spared acknowledges a write.
+
+        Returns the time of this write. None if there was no such write, or no reason to wait.
+        """
+        spared = spared_majority(fault, self.nodes)
+        if not spared or fault.began_ns is None or (planned_ns < SHORT_NS and self._seen):
+            return None
+        at_ns = await self._write(spared, fault.began_ns, f"during {fault.id}")
+        if at_ns is not None and at_ns - fault.began_ns > SHORT_NS and not self._seen:
+            self.journal.note(f"The failover took {show_ms(at_ns - fault.began_ns)}.")
+        self._seen |= at_ns is not None
+        return at_ns
+
+    async def _write(self, nodes: Collection[str], since_ns: int, when: str) -> int | None:
+        """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
+        began_ns, operations, done = self.journal.now(), self.journal.operations, 0
+        while True:
+            for it in operations[done:]:
+                acknowledged = it.call.f not in READS and is_answer(it.outcome, it.error)
+                there = (it.node or "").removesuffix(OR_PEER) in nodes
+                if acknowledged and there and it.start >= since_ns:
+                    return it.end
+            done = len(operations)
+            if self.journal.now() >= since_ns + self.patience_ns:
+                break
+            if await self.pause(POLL_S):
+                return None
+        if self.patience_ns:
+            self.journal.note(
+                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self.patience_ns)} "
+                f"{when}. Further faults do not wait for a failover."
+            )
+            self.patience_ns = 0
+            self.end_ns += self.journal.now() - began_ns
+        return None

@@ -1,0 +1,26 @@
+"""Tests a real service whose followers refuse calls and whose failover is slow."""
+
+from __future__ import annotations
+
+import pytest
+
+import harness
+from harness.core.operations import Outcome
+from harness.core.reachability import spared_majority
+from tests import services
+from tests.cli.commands import need
+
+pytestmark = pytest.mark.netns
+
+
+def test_the_old_log_of_a_killed_leader_is_found(tmp_path):
+    """The client cannot name the leader, and the planned faults are shorter than an election."""
+    need("netns")
+    options = services.options("store", bug=True)
+    result = harness.run(**options, nemesis="kill:leader", time_limit=20, seed=1, out=tmp_path)
+    fault = result.faults[0]
+    spared = spared_majority(fault, ("n1", "n2", "n3"))
+    answers = [it for it in result.history.operations if it.outcome is Outcome.OK]
+    assert fault.hit == (next(it.node for it in answers),)
+    assert any(it.node in spared and fault.in_force(it.start) for it in answers)
+    assert result.ending.word == "invalid", result.story

@@ -1,0 +1,129 @@
+"""Tests how client threads move between nodes after refusals. The time is virtual."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from functools import partial
+from itertools import cycle, pairwise
+from types import SimpleNamespace
+
+from harness.core.operations import MISMATCH, Call, Completion, History, Outcome
+from harness.core.plan import Plan, RunSpec
+from harness.core.units import SECOND
+from harness.engine.clients import Pace, Worker
+from harness.engine.journal import Journal
+from harness.engine.routes import Route
+from harness.engine.scripts import script_of
+from harness.runtime.sim import SimRuntime
+from tests.unit.engine.parts import NO_CLUSTER, ScriptedClient
+
+NODES = ("n1", "n2", "n3")
+THREADS = 6
+OK, REFUSED = Completion(Outcome.OK), Completion(Outcome.FAIL, error="not the leader")
+
+
+def load(answer, functions=("read", "write"), avoided=()):
+    """Runs 10 s of load. ``answer`` gets the node, the call and the time in seconds.
+
+    If it returns None, the node never answers.
+    """
+
+    async def run():
+        journal = Journal()
+        calls = [cycle(functions) for _ in range(THREADS)]
+        workload = SimpleNamespace(next=lambda it: Call(next(calls[it])), ended=lambda *_: None)
+        clients = []
+
+        async def slowly(node, call):
+            await asyncio.sleep(0.001)
+            done = answer(node, call, journal.now() / SECOND)
+            await asyncio.sleep(0 if done else 3600)
+            return done
+
+        def client(_cluster, node, _process):
+            clients.append(ScriptedClient(partial(slowly, node)))
+            return clients[-1]
+
+        target, pace = SimpleNamespace(client=client), Pace(60, THREADS)
+        homes = enumerate(NODES * 2)
+        workers = [
+            Worker(it, node, NO_CLUSTER, target, workload, journal, pace, 5, THREADS)
+            for it, node in homes
+        ]
+        for worker in workers:
+            worker.route = Route(worker.node, NODES)
+        await asyncio.gather(*(it.run(10, is_avoided=avoided.__contains__) for it in workers))
+        assert all(it.closed for it in clients) and not journal.open
+        return sorted(journal.operations, key=lambda it: it.index)
+
+    with asyncio.Runner(loop_factory=SimRuntime().new_loop) as runner:
+        return runner.run(run())
+
+
+def home(operation):
+    return NODES[operation.process % THREADS % 3]
+
+
+def only_n2(node, *_):
+    return OK if node == "n2" else REFUSED
+
+
+def test_most_calls_succeed_although_followers_refuse():
+    operations = load(only_n2)
+    assert sum(it.outcome is Outcome.OK for it in operations) > 0.8 * len(operations)
+    for second in range(0, 10, 2):
+        called = {it.node for it in operations if second <= it.start / SECOND < second + 2}
+        assert called == {*NODES}
+
+
+def test_a_process_has_one_node_and_one_call_at_a_time():
+    operations = load(lambda node, call, now: None if now > 2 and node == "n2" else only_n2(node))
+    for process in {it.process for it in operations}:
+        own = [it for it in operations if it.process == process]
+        assert len({it.node for it in own}) == 1
+        assert all(a.end is not None and a.end <= b.start for a, b in pairwise(own))
+
+
+def test_both_leaders_have_clients_during_a_partition():
+    def answer(node, _call, now):
+        if now > 2 and node == "n2":
+            return None
+        return OK if node == ("n2" if now < 3 else "n3") else REFUSED
+
+    during = [it for it in load(answer) if 2 <= it.start / SECOND < 6]
+    assert sum(it.outcome is Outcome.OK for it in during) > 80
+    assert {it.process % THREADS for it in during if it.node == "n2"} == {*range(THREADS)}
+
+
+def test_reads_stay_at_a_follower_that_only_refuses_changes():
+    operations = load(lambda node, call, _: OK if call.f == "read" else only_n2(node))
+    assert all(it.node == home(it) for it in operations if it.call.f == "read")
+    assert any(it.node != home(it) for it in operations)
+
+
+def test_a_thread_stays_after_a_mismatch_and_with_unknown_functions():
+    mismatch = Completion(Outcome.FAIL, error=MISMATCH)
+    operations = load(lambda *_: mismatch, ["cas"]) + load(only_n2, ["begin", "commit"])
+    assert all(it.node == home(it) for it in operations)
+
+
+def test_a_lock_is_released_by_the_client_that_acquired_it():
+    operations = load(only_n2, ["acquire", "release"])
+    for thread in range(THREADS):
+        own = [it for it in operations if it.process % THREADS == thread]
+        held = [pair for pair in pairwise(own) if pair[0].call.f == "acquire"]
+        pairs = [(a.process, b.process) for a, b in held if a.outcome is Outcome.OK]
+        assert pairs and all(a == b for a, b in pairs)
+
+
+def test_no_thread_moves_to_a_node_that_a_fault_keeps_free():
+    assert {it.node for it in load(only_n2, avoided=("n2",))} == {"n1", "n3"}
+
+
+def test_a_script_sends_each_call_to_the_same_node_again():
+    operations = load(only_n2)
+    script = script_of(Plan(RunSpec(concurrency=THREADS), "netns", NODES, ()), History(operations))
+    assert [script.clients[it.thread] for it in script.calls] == [it.node for it in operations]
+    assert script.clients[:THREADS] == NODES * 2
+    assert max(Counter(script.clients).values()) == THREADS
