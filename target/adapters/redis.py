@@ -89,9 +89,11 @@ class Redis(CustomTarget):
             *(f"sentinel known-replica store {at} 6379" for at in names if at != first),
             *(f"sentinel known-sentinel store {at} 26379 {names[at]}" for at in others),
         ]
+        # With the default, a slow disk delays writes to the file, and a kill loses them.
+        durable = "appendonly yes\nappendfsync always\n"
         follows = "" if mine == first else f"replicaof {first} 6379"
         return {
             # By default a master waits 5 s for further replicas before it starts to replicate.
-            "redis.conf": f"{both}appendonly yes\nrepl-diskless-sync-delay 0\n{follows}",
+            "redis.conf": f"{both}{durable}repl-diskless-sync-delay 0\n{follows}",
             "sentinel.conf": both + "\n".join(watched),
         }
