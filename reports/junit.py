@@ -1,6 +1,7 @@
 """The run as JUnit XML: a test suite with a test case for each check.
 
-If the run did not pass, at least one test case fails.
+If the run did not pass, at least one test case fails. If the run tested too little, no check counts
+as passed.
 """
 
 from __future__ import annotations
@@ -14,6 +15,9 @@ from harness.reports.final import lines
 from harness.reports.model import Report, run_name
 from harness.reports.textline import WIDTH
 from harness.reports.words import clean, main_sentence, shorten
+
+CONCLUSIVE = (RunOutcome.PASSED, RunOutcome.BROKEN, RunOutcome.UNDECIDED)
+"""The outcomes of runs in which a check without a violation counts as passed."""
 
 
 def render(report: Report) -> str:
@@ -29,24 +33,29 @@ def render(report: Report) -> str:
     classname = f"harness.{target}.{workload}".replace(" ", "_")
     suite = ET.Element("testsuite", name=classname, timestamp=clean(record.started_utc)[:19])
     for result in record.results:
-        case = _case(suite, classname, result.checker, _seconds(result))
+        case = add_case(suite, classname, result.checker, _seconds(result))
         if result.verdict is Verdict.INVALID:
             first = result is report.failed_check
             sentence = report.headline if first else main_sentence(result)
             _problem(case, "failure", "violation", sentence, report)
         elif result.verdict is Verdict.UNKNOWN:
             _problem(case, "error", result.verdict.value, result.reason, report)
+        elif report.outcome not in CONCLUSIVE:
+            ET.SubElement(case, "skipped", message=clean(record.ending.sentence))
     if not record.results:
-        case = _case(suite, classname, "checks", 0.0)
+        case = add_case(suite, classname, "checks", 0.0)
         ET.SubElement(case, "skipped", message=clean("not run: " + record.ending.sentence))
+    # The time of the run itself belongs to exactly one test case.
+    run_s = record.duration_ns / 1e9
     reasons = record.ending.adequacy.reasons
     if plan is not None and record.results:
-        case = _case(suite, classname, "adequacy", 0.0)
+        case = add_case(suite, classname, "adequacy", run_s)
+        run_s = 0.0
         if reasons:
             _problem(case, "error", RunOutcome.INCONCLUSIVE.word, "; ".join(reasons), report)
     failed = any(case.find(tag) is not None for case in suite for tag in ("failure", "error"))
     if report.outcome is not RunOutcome.PASSED and not failed:
-        case = _case(suite, classname, "run", record.duration_ns / 1e9)
+        case = add_case(suite, classname, "run", run_s)
         _problem(case, "error", record.ending.word, record.ending.sentence, report)
     return _document(suite, report)
 
@@ -57,7 +66,7 @@ def _document(suite: ET.Element, report: Report) -> str:
     versions = sorted(record.plan.versions.items()) if record.plan else ()
     known = [f"{clean(name)} {clean(text)}" for name, text in versions]
     out.text = "\n".join([run_name(record), report.counts.words(), *known, ""])
-    return document(suite, record.duration_ns / 1e9)
+    return document(suite, record.duration_ns / 1e9 + sum(map(_seconds, record.results)))
 
 
 def document(suite: ET.Element, seconds: float) -> str:
@@ -76,7 +85,8 @@ def document(suite: ET.Element, seconds: float) -> str:
     return '<?xml version="1.0" encoding="utf-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
 
 
-def _case(suite: ET.Element, classname: str, name: str, seconds: float) -> ET.Element:
+def add_case(suite: ET.Element, classname: str, name: str, seconds: float) -> ET.Element:
+    """Adds a test case that took ``seconds`` to a test suite."""
     return ET.SubElement(
         suite, "testcase", classname=classname, name=clean(name), time=f"{seconds:.3f}"
     )

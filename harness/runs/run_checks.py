@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.checker.checks.registry import LinearizabilityCheck
@@ -56,17 +56,22 @@ def run_checks(
 ) -> tuple[CheckResult, ...]:
     """Runs all checks and returns their results. ``observer`` gets each result immediately.
 
+    The figure ``check_ms`` of each result is the time that its check took.
+
     Raises:
         UsageError: a check cannot read the history, and no other check found a violation.
     """
     results: list[CheckResult] = []
     unread: UsageError | None = None
     for checker in checkers:
+        began = time.perf_counter()
         try:
-            results.append(checker.check(evidence, limits))
+            result = checker.check(evidence, limits)
         except UsageError as error:
             unread = unread or error
         else:
+            took = {"check_ms": round((time.perf_counter() - began) * 1e3, 3)}
+            results.append(replace(result, figures={**took, **result.figures}))
             observer(results[-1])
     if unread is not None and worst(result.verdict for result in results) is not Verdict.INVALID:
         raise unread

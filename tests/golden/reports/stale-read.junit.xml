@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="utf-8"?>
 <testsuites>
-  <testsuite name="harness.raft.register" timestamp="2026-11-23T14:30:00" failures="1" errors="0" skipped="0" tests="5" time="60.000">
+  <testsuite name="harness.raft.register" timestamp="2026-11-23T14:30:00" failures="1" errors="0" skipped="0" tests="5" time="60.050">
     <testcase classname="harness.raft.register" name="linearizable" time="0.013">
       <failure type="violation" message="Process 7 read 3 from k7, 212 ms after the write of 4 had been acknowledged.">✕ BROKEN                                                         (exit code 1)
   Process 7 read 3 from k7, 212 ms after the write of 4 had been acknowledged.
@@ -26,7 +26,7 @@
     <testcase classname="harness.raft.register" name="majority-commit" time="0.013" />
     <testcase classname="harness.raft.register" name="one-leader" time="0.013" />
     <testcase classname="harness.raft.register" name="liveness" time="0.013" />
-    <testcase classname="harness.raft.register" name="adequacy" time="0.000" />
+    <testcase classname="harness.raft.register" name="adequacy" time="60.000" />
     <system-out>raft · register · partition,kill,clock · docker · seed 7312946
 2,592 operations: 2,533 ok, 12 failed, 47 unknown
 python 3.11.2

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import xml.etree.ElementTree as ET
 from dataclasses import replace
+from itertools import count
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness.checker.checks.registry import CHECKERS
+from harness.core.protocols import Evidence, Limits
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode, Verdict
 from harness.reports import junit
 from harness.reports.model import build
+from harness.runs.run_checks import run_checks
 from tests.unit.reports import golden, records
 
 ENDINGS = {
     "stale_read": (records.stale_read, {"failure": 1, "error": 0, "skipped": 0}),
     "valid": (records.valid, {"failure": 0, "error": 0, "skipped": 0}),
     "unknown": (records.unknown, {"failure": 0, "error": 1, "skipped": 0}),
-    "inadequate": (records.inadequate, {"failure": 0, "error": 1, "skipped": 0}),
+    "inadequate": (records.inadequate, {"failure": 0, "error": 1, "skipped": 4}),
     "two_leaders": (records.two_leaders, {"failure": 1, "error": 0, "skipped": 0}),
     "environment": (records.environment, {"failure": 0, "error": 1, "skipped": 1}),
     "foreign": (records.foreign, {"failure": 1, "error": 0, "skipped": 0}),
@@ -42,6 +47,22 @@ def test_counts(name: str) -> None:
     for tag, attribute in (("failure", "failures"), ("error", "errors"), ("skipped", "skipped")):
         assert sum(case.find(tag) is not None for case in cases) == counts[tag]
         assert suite.get(attribute) == str(counts[tag])
+
+
+def test_an_inconclusive_run_has_no_passed_test_case() -> None:
+    cases = suite_of(junit.render(build(records.inadequate()))).findall("testcase")
+    assert {case[0].tag if len(case) else "passed" for case in cases} == {"skipped", "error"}
+
+
+def test_each_test_case_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    record = records.valid()
+    with monkeypatch.context() as patch:
+        patch.setattr("harness.runs.run_checks.time", Mock(perf_counter=count(0, 0.25).__next__))
+        results = run_checks([CHECKERS["answered-alone"]], Evidence(record.history), Limits())
+    suite = suite_of(junit.render(build(replace(record, results=results))))
+    times = {case.get("name"): case.get("time") for case in suite.findall("testcase")}
+    assert times == {"answered-alone": "0.250", "adequacy": f"{record.duration_ns / 1e9:.3f}"}
+    assert float(suite.get("time", "")) == record.duration_ns / 1e9 + 0.25
 
 
 def test_known_text() -> None:
