@@ -325,3 +325,5 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
 )
 INVENTED = frozenset({READ_UNWRITTEN, READ_FAILED_WRITE, DUPLICATE})
 """The ids of findings about data that no operation wrote. No consistency level allows them."""
+BUILT_IN = frozenset(FINDINGS)
+"""The ids of the findings that do not come from a plug-in."""

@@ -13,11 +13,12 @@ from harness.checker.checks.locks import LeaseCheck
 from harness.checker.checks.results import listed
 from harness.checker.explain.causes_of_losses import (
     ACCIDENT,
+    acknowledged_while_cut_off,
     crash_before_replication,
     discarded_writes,
     not_on_disk,
 )
-from harness.checker.explain.causes_of_old_data import discarded_value, old_data
+from harness.checker.explain.causes_of_old_data import discarded_value, old_data, source_of_read
 from harness.checker.explain.circumstances import (
     CRASHING,
     acknowledged_changes,
@@ -26,6 +27,7 @@ from harness.checker.explain.circumstances import (
     role_at,
 )
 from harness.checker.explain.durability import DAMAGE, crashes_of_all
+from harness.core import causes as ids
 from harness.core import findings
 from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, Operation, Outcome
@@ -33,7 +35,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import Value
-from harness.core.verdict import REPEATED, Anomaly, Verdict
+from harness.core.verdict import REPEATED, Anomaly, Verdict, gravest
 
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
 """Findings that occur when a request takes effect twice."""
@@ -58,21 +60,33 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
     is an earlier violation in the nodes' traces. The sentences may quote a server's log, so the
     caller must escape special characters.
     """
-    rules = (
-        *(discarded_writes, not_on_disk, crash_before_replication, old_data, discarded_value),
-        *(
-            _refused_but_applied,
-            _applied_twice,
-            _sent_again,
-            _lost_disk,
-            _restart_between_states,
-            _acknowledged_early,
-        ),
-        *(_elections_while_cut_off, _exits, _counter_in_memory, _expired_lock),
-    )
-    found = next((words for rule in rules if (words := rule(record, anomaly))), "")
+    found = next((words for rule in _RULES if (words := rule(record, anomaly))), "")
     inside = _unsaved_vote(record) or _first_in_traces(record, anomaly)
     return tuple(words for words in (found, inside) if words)
+
+
+def root_cause(record: RunRecord) -> str:
+    """The id of the cause of a run's most severe violation. Empty if it is unknown.
+
+    The first violation in the nodes' traces is the cause, because it precedes what clients see.
+    """
+    worst = gravest(record.results)
+    if worst is None:
+        return ""
+    anomaly = worst[1]
+    if _lost_disk(record, anomaly):
+        return ids.LOST_DISK
+    for first in _in_traces(record):
+        # An election without a pre-vote only disturbs the leader, so it explains nothing else.
+        earlier = first.kind != findings.NO_PRE_VOTE and (first.at_ns or 0) <= (anomaly.at_ns or 0)
+        if earlier or first.kind == anomaly.kind:
+            return first.kind
+    source = source_of_read(record, anomaly)
+    # An old leader can return anything, so other rules fit its answers only by chance.
+    rules = {} if source == ids.OLD_LEADER else _RULES
+    if found := next((it for rule, it in rules.items() if it and rule(record, anomaly)), ""):
+        return found
+    return ids.UNREPLICATED if acknowledged_while_cut_off(record, anomaly) else source
 
 
 def _applied_twice(record: RunRecord, anomaly: Anomaly) -> str:
@@ -285,3 +299,26 @@ def _node(record: RunRecord, anomaly: Anomaly) -> str:
 
 def _began(fault: FaultRecord) -> int:
     return fault.began_ns or 0
+
+
+_RULES = {
+    discarded_writes: ids.UNREPLICATED,
+    not_on_disk: ids.NOT_ON_DISK,
+    crash_before_replication: ids.UNREPLICATED,
+    old_data: "",
+    discarded_value: ids.UNCOMMITTED_READ,
+    _refused_but_applied: ids.REFUSED_BUT_APPLIED,
+    _applied_twice: ids.APPLIED_TWICE,
+    _sent_again: ids.APPLIED_TWICE,
+    _lost_disk: ids.LOST_DISK,
+    _restart_between_states: "",
+    _acknowledged_early: ids.UNREPLICATED,
+    _elections_while_cut_off: findings.NO_PRE_VOTE,
+    _exits: ids.EXITS,
+    _counter_in_memory: ids.NOT_ON_DISK,
+    _expired_lock: ids.EXPIRED_LOCK,
+}
+"""The rules in the order in which they are tried, each with the id of its cause.
+
+The id is empty if the rule fits several causes.
+"""

@@ -6,9 +6,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from harness.checker.checks.results import listed
+from harness.checker.checks.without_quorum import MARGIN_NS
 from harness.checker.explain.circumstances import (
     CRASHING,
     acknowledged_changes,
+    end_of,
     leaders_at,
     named_by,
 )
@@ -62,6 +64,24 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
     return (
         f"{who} and accepted writes during {first.fault.kind} {first.fault.id}. When it ended, the "
         f"writes that {first.node} had accepted were discarded.{again}{share}"
+    )
+
+
+def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> bool:
+    """Whether a leader without a path to a majority acknowledged a write before the anomaly.
+
+    This shows the cause of :func:`discarded_writes` even if the run ended before the loss.
+    """
+    nodes = record.plan.nodes if record.plan else ()
+    at_ns = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
+    changes = acknowledged_changes(record)
+    return any(
+        period.node in {it.node for it in leaders_at(record, item.start)}
+        for period in isolations(record.faults, nodes)
+        for item in changes
+        if period.since + MARGIN_NS <= item.start
+        and end_of(item) <= min(period.until, at_ns)
+        and _writer(record, item) == period.node
     )
 
 

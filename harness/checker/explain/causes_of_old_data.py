@@ -12,7 +12,7 @@ from harness.checker.explain.circumstances import (
     named_by,
     role_at,
 )
-from harness.core import findings
+from harness.core import causes, findings
 from harness.core.operations import Operation
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
@@ -40,6 +40,23 @@ def old_data(record: RunRecord, anomaly: Anomaly) -> str:
         or _new_leader(record, culprit)
         or _lagging_follower(record, anomaly, culprit, role)
     )
+
+
+def source_of_read(record: RunRecord, anomaly: Anomaly) -> str:
+    """The id of the cause of a wrong read, judged by the node that answered.
+
+    Empty if several causes fit. A follower that is cut off may have asked an old leader, and a new
+    leader may lack a write because the write was lost.
+    """
+    culprit = culprit_of(record, anomaly)
+    if not (culprit and culprit.node and culprit.call.f in READS):
+        return ""
+    role = role_at(record, culprit.node, end_of(culprit))
+    if role and role.role == "leader" and _cut_off_or_replaced(record, culprit, role):
+        return causes.OLD_LEADER
+    old = gravity(anomaly.kind) == gravity(findings.STALE_READ)
+    behind = old and _lagging_follower(record, anomaly, culprit, role)
+    return causes.LAGGING_FOLLOWER if behind else ""
 
 
 def discarded_value(record: RunRecord, anomaly: Anomaly) -> str:

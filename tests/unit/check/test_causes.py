@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.explain.causes import causes
+from harness.checker.explain.causes import causes, root_cause
 from harness.checker.explain.circumstances import (
     circumstances,
     culprit_of,
@@ -19,7 +19,9 @@ from harness.checker.explain.circumstances import (
     leaders_at,
     role_at,
 )
+from harness.core import causes as ids
 from harness.core.faults import FaultRecord
+from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RoleSpan, RunRecord
@@ -454,3 +456,52 @@ def test_a_counter_of_ids_that_was_only_in_memory():
     twice = Anomaly("id given twice", "Two clients received the id 1.", (0, 2), 2)
     assert "counter only in memory" in reported(run, twice)
     assert not reported(run, replace(twice, operations=(0, 1), culprit=1))
+
+
+# -- the cause by which suites group runs ----------------------------------------------------------
+
+
+def cause_of(record: RunRecord, anomaly: Anomaly, *inside: Anomaly) -> str:
+    """The root cause of a run with this violation, and with violations in the nodes' traces."""
+    result = CheckResult("linearizable", Verdict.INVALID, "", (anomaly,))
+    return root_cause(traced(replace(record, results=(result,)), *inside))
+
+
+def read_at_the_old_leader(*others: Operation) -> tuple[RunRecord, Anomaly]:
+    """Returns a run that has only the operations of a stale read at n2, and ``others``."""
+    record, stale = reading("n2", 23_345)
+    named = [it for it in record.history.operations if it.index in stale.operations]
+    operations = sorted([*named, *others], key=lambda item: item.start)
+    return replace(record, history=History(operations)), stale
+
+
+def test_losses_by_partitions_and_by_crashes_have_one_cause() -> None:
+    assert cause_of(losing("n2", 23_000, 24_000, 27_000), LOST) == ids.UNREPLICATED
+    assert cause_of(losing("n4", 34_990, faults=[KILL]), LOST) == ids.UNREPLICATED
+    assert cause_of(keys("add", LATE, EARLY), LOST) == ids.NOT_ON_DISK
+    assert cause_of(losing("n2", 1_000, 2_000, faults=[KILL]), LOST) == ""
+
+
+@pytest.mark.parametrize(
+    ("node", "at_ms", "cause"),
+    [
+        ("n2", 22_500, ids.UNREPLICATED),
+        ("n2", 22_010, ids.OLD_LEADER),  # The other nodes may have got it before the partition.
+        ("n2", 24_000, ids.OLD_LEADER),
+        ("n1", 22_500, ids.OLD_LEADER),
+        ("n4", 22_500, ids.OLD_LEADER),
+    ],
+)
+def test_a_stale_read_is_a_symptom_if_the_old_leader_accepted_writes(
+    node: str, at_ms: int, cause: str
+) -> None:
+    write = op(7_000, 1, Call("write", "other", 1), at_ms, at_ms + 2, node=node)
+    assert cause_of(*read_at_the_old_leader(write)) == cause
+
+
+def test_an_earlier_violation_inside_the_nodes_is_the_cause() -> None:
+    record, stale = read_at_the_old_leader()
+    inside = Anomaly("logs do not match", "n1 and n2 differ.", at_ns=ms(9_000))
+    assert cause_of(record, stale, inside) == "logs do not match"
+    assert cause_of(record, stale, replace(inside, at_ns=ms(30_000))) == ids.OLD_LEADER
+    assert cause_of(record, stale, replace(inside, kind=NO_PRE_VOTE)) == ids.OLD_LEADER

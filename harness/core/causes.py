@@ -1,0 +1,37 @@
+"""The causes by which suites group failed runs (:mod:`harness.core.grouping`).
+
+Suites store the id of a cause, so an id never changes. A violation in the nodes' traces is a cause
+too. Its id is the id of its finding.
+"""
+
+from __future__ import annotations
+
+from harness.core import findings
+
+UNREPLICATED = findings.ACKNOWLEDGED_TOO_EARLY
+NOT_ON_DISK = "not on disk"
+LOST_DISK = "rejoined without its disk"
+OLD_LEADER = "read from an old leader"
+LAGGING_FOLLOWER = "read from a follower"
+UNCOMMITTED_READ = "read of an uncommitted write"
+APPLIED_TWICE = "applied twice"
+REFUSED_BUT_APPLIED = "refused but applied"
+EXPIRED_LOCK = "expired lock"
+EXITS = findings.DOES_NOT_START_AGAIN
+
+TITLES = {
+    UNREPLICATED: "writes are acknowledged before a majority has them",
+    NOT_ON_DISK: "acknowledged data is not on disk",
+    LOST_DISK: "a node rejoins as the same member after it lost its disk",
+    OLD_LEADER: "a leader serves reads without a quorum",
+    LAGGING_FOLLOWER: "a follower serves reads from an old copy",
+    UNCOMMITTED_READ: "a leader returns writes that are not committed",
+    APPLIED_TWICE: "a repeated request takes effect twice",
+    REFUSED_BUT_APPLIED: "a refused request takes effect",
+    EXPIRED_LOCK: "locks expire",
+    EXITS: "a server does not start again",
+}
+"""The names of the causes for people. Other causes have the name of their finding."""
+
+LOSE_DATA = frozenset({UNREPLICATED, NOT_ON_DISK, LOST_DISK})
+"""The causes that explain lost data, even if no run with this cause has shown a loss."""

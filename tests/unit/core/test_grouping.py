@@ -1,0 +1,66 @@
+"""Tests that one bug is one failure, and that two causes are two failures."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from harness.core import causes
+from harness.core.grouping import Signs, group
+
+
+def run(symptom: str, cause: str = "", system: str = "shop") -> Signs:
+    return Signs(system, "invalid", f"check: {symptom}", symptom, cause)
+
+
+LOSS, STALE, TWICE = run("lost element"), run("stale read"), run("duplicate element")
+DISCARDED = run("lost element", causes.UNREPLICATED)
+FOLLOWER = run("stale read", causes.LAGGING_FOLLOWER)
+NOT_SYNCED = run("lost write", causes.NOT_ON_DISK)
+
+FAILURES = {
+    "a loss explains other symptoms": [[LOSS, STALE, run("lost write"), run("delivered twice")]],
+    "some runs show the cause": [[DISCARDED, LOSS, STALE, run("stale read", causes.UNREPLICATED)]],
+    "the cause is seen before the loss": [[run("stale read", causes.UNREPLICATED), LOSS]],
+    "two causes of one symptom": [[DISCARDED], [run("lost element", causes.NOT_ON_DISK)]],
+    "the same symptom is preferred": [[DISCARDED, LOSS], [NOT_SYNCED, run("lost write")]],
+    "an old copy loses nothing": [[FOLLOWER, STALE], [LOSS]],
+    "different harms": [[LOSS], [TWICE], [run("no service"), run("no progress after the heal")]],
+    "findings of plug-ins": [[LOSS], [run("order unpaid")], [run("order shipped twice")]],
+    "two systems": [[DISCARDED], [run("lost element", causes.UNREPLICATED, "bank")]],
+    "no violation": [[Signs("shop", it, it, "", "")] for it in ("inadequate", "unknown")],
+}
+
+
+@pytest.mark.parametrize("name", FAILURES)
+def test_runs_are_grouped_in_any_order(name: str) -> None:
+    expected = {frozenset(it) for it in FAILURES[name]}
+    for runs in permutations(signs for it in expected for signs in it):
+        assert {frozenset(it.signs) for it in group(runs)} == expected
+
+
+@pytest.mark.parametrize(
+    ("earlier", "now", "same"),
+    [
+        ([DISCARDED], [run("stale read", causes.UNREPLICATED)], True),
+        ([DISCARDED], [STALE], True),
+        ([LOSS], [DISCARDED], True),
+        ([STALE], [FOLLOWER], True),
+        ([STALE], [LOSS], False),
+        ([DISCARDED, LOSS, STALE], [FOLLOWER], False),
+        ([DISCARDED, run("lost write")], [NOT_SYNCED], False),
+        ([run("lost element", system="bank")], [LOSS], False),
+    ],
+)
+def test_a_failure_is_recognised_in_a_later_suite(
+    earlier: list[Signs], now: list[Signs], same: bool
+) -> None:
+    (first,), (second,) = group(earlier), group(now)
+    assert second.continues(first) is same
+
+
+def test_the_title_is_the_cause_or_else_the_worst_harm() -> None:
+    assert group([STALE, LOSS])[0].title == "lost data"
+    assert group([LOSS, NOT_SYNCED])[0].title == "acknowledged data is not on disk"
+    assert group([run("lost write", "logs do not match")])[0].title == "logs do not match"
