@@ -1,0 +1,151 @@
+"""Decides whether a failure is new, and between which commits it began."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum
+from math import prod
+
+COINCIDENCE = 0.02
+"""A change is blamed only if the earlier runs miss an old failure with at most this chance."""
+
+FIXED = 0.001
+"""A failure counts as fixed if the later runs miss it with at most this chance.
+
+This is below :data:`COINCIDENCE`, because each pause of a rare failure is another chance to err.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Tested:
+    """The code that a suite tested. The options are stored with each combination.
+
+    Attributes:
+        commit: the git commit. Empty outside a repository.
+        changes: a digest of the uncommitted changes. Empty if there are none.
+        files: a digest of the files that the options name.
+        harness: the version of the harness, and a digest of its source.
+    """
+
+    __test__ = False  # pytest collects classes whose name begins with Test.
+
+    commit: str = ""
+    changes: str = ""
+    files: str = ""
+    harness: str = ""
+
+
+class Novelty(Enum):
+    """How a failure relates to the earlier suites. The values are those of ``--json``."""
+
+    CHANGED = "changed"
+    """It began with a change of the code."""
+    UNCOMPARED = "uncompared"
+    """No earlier suite has a conclusive run with the same options."""
+    UNCERTAIN = "uncertain"
+    """It is seen for the first time, but the earlier runs were too few to show it."""
+    UNCHANGED = "unchanged"
+    """It is seen for the first time, but the same code ran before with the same options."""
+    KNOWN = "known"
+    """An earlier suite found it, and it was not fixed since."""
+
+    @property
+    def new(self) -> bool:
+        """Whether a change of the code or of the options is the likely reason."""
+        return self in (Novelty.CHANGED, Novelty.UNCOMPARED)
+
+
+@dataclass(frozen=True, slots=True)
+class Tally:
+    """What one suite saw of one failure.
+
+    Attributes:
+        tested: None if it is unknown.
+        at: when the suite first had the failure, with any options. Empty if it never did.
+        found, runs: the failed runs and all runs, of the combinations that are compared.
+    """
+
+    tested: Tested | None
+    at: str
+    found: int
+    runs: int
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """When a failure began.
+
+    Attributes:
+        since: the time of the first run with the failure. Runs before a fix do not count.
+        without: the number of runs without the failure before this time.
+        good: the latest code for which enough runs show that it lacks the failure.
+        bad: the first code with the failure. Both are None unless a change is the reason.
+    """
+
+    novelty: Novelty
+    since: str
+    without: int = 0
+    good: Tested | None = None
+    bad: Tested | None = None
+
+
+def origin(tallies: Sequence[Tally]) -> Origin:
+    """Finds the origin of a failure. ``tallies`` are in order of time, and the last one has it."""
+    before: list[Tally] = []
+    since: list[Tally] = []
+    pause: list[Tally] = []
+    for it in tallies:
+        if not it.at:
+            pause += [it] if it.runs else []
+            continue
+        if not since or _is_back(since, pause, it):
+            before, since = pause, [it]
+        else:
+            since += [*pause, it]
+        pause = []
+    first = since[0]
+    unchanged = _ran(first, before)
+    good = None if unchanged else _last_without(since, before)
+    if len(since) > 1:
+        novelty = Novelty.KNOWN
+    elif not before:
+        novelty = Novelty.UNCOMPARED
+    elif unchanged:
+        novelty = Novelty.UNCHANGED
+    else:
+        novelty = Novelty.CHANGED if good else Novelty.UNCERTAIN
+    without = sum(it.runs for it in before)
+    if good is None:
+        return Origin(novelty, first.at, without)
+    return Origin(novelty, first.at, without, good.tested, first.tested)
+
+
+def _is_back(since: Sequence[Tally], pause: Sequence[Tally], again: Tally) -> bool:
+    """Whether a failure was fixed before ``pause``, and a change has brought it back."""
+    if _ran(again, [*since, *pause]):
+        return False
+    return _chance([*since, again], pause) <= FIXED and _chance([again], pause) <= COINCIDENCE
+
+
+def _ran(one: Tally, others: Sequence[Tally]) -> bool:
+    """Whether one of the other suites tested the same code."""
+    return one.tested is not None and any(it.tested == one.tested for it in others)
+
+
+def _last_without(since: Sequence[Tally], before: Sequence[Tally]) -> Tally | None:
+    """The latest suite that, together with the later ones, had enough runs to show the failure."""
+    for place in reversed(range(len(before))):
+        if _chance(since, before[place:]) <= COINCIDENCE:
+            return before[place]
+    return None
+
+
+def _chance(failing: Sequence[Tally], passing: Sequence[Tally]) -> float:
+    """The chance that no failed run is in ``passing``, if all runs are equally likely to fail.
+
+    This is Fisher's exact test, one-sided.
+    """
+    found, runs = sum(it.found for it in failing), sum(it.runs for it in failing)
+    others = sum(it.runs for it in passing)
+    return prod((runs - it) / (runs + others - it) for it in range(found))
