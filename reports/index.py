@@ -70,6 +70,7 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
         runs=[it for it in runs if it["word"] != "running"],
         running=[it for it in runs if it["word"] == "running"],
         newest=NEWEST,
+        base=base,
         link=lambda folder: f"{quote(folder)}/report.html" if folder else "",
     )
 

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import shlex
 import xml.etree.ElementTree as ET
 from collections import Counter
 from collections.abc import Collection, Iterator
+from dataclasses import asdict
 from datetime import datetime
 from pathlib import Path
 
 from harness.core.campaign import Combination, Example, Failure, Suite
+from harness.core.findings import finding
+from harness.core.novelty import Novelty, Tested
 from harness.core.outcome import RunOutcome
 from harness.reports.annotations import inline
-from harness.reports.junit import document
+from harness.reports.junit import add_case, document
 from harness.reports.words import (
     clean,
     count,
     counted,
+    outcome,
     outcome_style,
     outcomes,
     path_words,
@@ -29,6 +34,9 @@ ENOUGH = 10
 
 SHOWN = 4
 """The maximum number of combinations of faults that are listed for a failure."""
+
+SHORT = 10
+"""The number of characters of a commit that are shown."""
 
 LISTED = 20
 """The maximum number of combinations with missing runs that are listed."""
@@ -47,19 +55,62 @@ def left(suite: Suite) -> list[Combination]:
     return [it for it in suite.combinations if it.done < it.planned]
 
 
-def how_often(failure: Failure) -> str:
-    """When a failure was first seen, and how often.
+def title(failure: Failure) -> str:
+    """The name of a failure: its cause, its harm, or its outcome."""
+    return clean(failure.title or outcome(failure.word))
 
-    For example: ``new, first seen 2026-11-23 14:30 UTC, in 7 of 40 such runs (9–31 %)``.
-    """
-    when = f"{'new, ' if failure.new else ''}first seen {started(failure.since)}"
+
+def status(failure: Failure) -> str:
+    """Says whether a failure is new, and why."""
+    runs = counted(failure.without, "earlier run")
+    return {
+        Novelty.CHANGED: f"new: not in {runs}",
+        Novelty.UNCOMPARED: "new: no earlier suite tested these options",
+        Novelty.UNCERTAIN: f"first seen, but may be old: {runs} could have missed it",
+        Novelty.UNCHANGED: "first seen, but not caused by a change: the same code ran before",
+        Novelty.KNOWN: f"known since {started(failure.since)}",
+    }[failure.origin.novelty]
+
+
+def how_often(failure: Failure) -> str:
+    """How often a failure occurred: ``in 7 of 40 such runs (9–31 %)``."""
     share = failure.share
-    words = f"{when}, in {count(share.found)} of {counted(share.tried, 'such run')}"
+    words = f"in {count(share.found)} of {counted(share.tried, 'such run')}"
     low, high = share.interval
-    words += f" ({100 * low:.0f}–{100 * high:.0f} %)" if share.tried >= ENOUGH else ""
-    return words + (
-        f"; not in {counted(failure.without, 'earlier run')}" if failure.without else ""
-    )
+    return words + (f" ({100 * low:.0f}–{100 * high:.0f} %)" if share.tried >= ENOUGH else "")
+
+
+def symptoms(failure: Failure) -> str:
+    """The findings with their numbers of runs: ``lost element (5), stale read (2)``."""
+    return clean(", ".join(f"{finding(it)} ({count(n)})" for it, n in failure.symptoms.items()))
+
+
+def change(failure: Failure) -> str:
+    """The change with which a failure began. Empty if it is unknown."""
+    good, bad = failure.origin.good, failure.origin.bad
+    if good is None or bad is None:
+        return ""
+    parts = []
+    if good.commit and bad.commit and _commit(good) != _commit(bad):
+        parts.append(f"last without it: {_commit(good)}, first with it: {_commit(bad)}")
+    elif (good.changes, good.files) != (bad.changes, bad.files):
+        parts.append("files have changed")
+    if good.harness != bad.harness:
+        parts.append(f"the harness has changed from {good.harness} to {bad.harness}")
+    return clean("; ".join(parts))
+
+
+def _commit(tested: Tested) -> str:
+    return tested.commit[:SHORT] + (" with uncommitted changes" if tested.changes else "")
+
+
+def bisect_command(failure: Failure, out: Path) -> str:
+    """The command that finds the commit with which a failure began. Empty if there is none."""
+    good, bad, folder = failure.origin.good, failure.origin.bad, failure.first.folder
+    if not (good and bad and folder and good.commit and bad.commit) or good.commit == bad.commit:
+        return ""
+    run = shlex.quote(path_words(out / folder))
+    return clean(f"harness bisect {run} --good {good.commit[:SHORT]}")
 
 
 def faults_of(failure: Failure, suite: Suite) -> str:
@@ -70,7 +121,7 @@ def faults_of(failure: Failure, suite: Suite) -> str:
 
 
 def lines(suite: Suite, out: Path) -> Iterator[str]:
-    """Yields the lines of the summary. Each kind of failure is listed once.
+    """Yields the lines of the summary. Each failure is listed once.
 
     After the failures come the runs that were repeated, and those that are missing.
     """
@@ -80,15 +131,8 @@ def lines(suite: Suite, out: Path) -> Iterator[str]:
     )
     for it in suite.failures:
         yield ""
-        yield f"{outcome_style(it.word)[0]} {it.system}  {it.kind}  ({how_often(it)})"
-        yield f"  {shorten(it.first.sentence)}"
-        yield f"  faults   {faults_of(it, suite)}"
-        if it.shape:
-            yield f"  needs    {it.shape}"
-        for name, example in examples(it):
-            yield f"  {name:<8} {spec_command(example.spec)}"
-            if example.folder:
-                yield f"           {path_words(out / example.folder / 'report.html')}"
+        yield f"{outcome_style(it.word)[0]} {it.system}  {title(it)}  ({status(it)})"
+        yield from _details(it, suite, out)
     if suite.failures:
         yield ""
     for twice in suite.again:
@@ -106,6 +150,21 @@ def lines(suite: Suite, out: Path) -> Iterator[str]:
             yield f"no conclusive run: {one}"
 
 
+def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
+    yield f"  {shorten(failure.first.sentence)}"
+    rows = [
+        ("symptoms", symptoms(failure)),
+        ("faults", f"{faults_of(failure, suite)}, {how_often(failure)}"),
+        ("needs", failure.shape),
+        ("began", change(failure)),
+        ("bisect", bisect_command(failure, out)),
+    ]
+    for name, example in examples(failure):
+        report = example.folder and path_words(out / example.folder / "report.html")
+        rows += [(name, spec_command(example.spec)), ("", report)]
+    yield from (f"  {name:<8} {text}" for name, text in rows if text)
+
+
 def examples(failure: Failure) -> list[tuple[str, Example]]:
     """The runs to show for a failure, each with a label.
 
@@ -118,36 +177,49 @@ def examples(failure: Failure) -> list[tuple[str, Example]]:
     return found
 
 
-def to_markdown(suite: Suite) -> str:
-    """A table of the combinations for the summary of a CI job."""
-    rows = ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
+def to_markdown(suite: Suite, out: Path) -> str:
+    """A list of the failures and a table of the combinations, for the summary of a CI job."""
+    rows = []
+    for one in suite.failures:
+        parts = (f"{one.system}: {title(one)}", status(one), change(one), bisect_command(one, out))
+        rows.append(f"- {inline('; '.join(filter(None, parts)))}")
+    rows += [""] if rows else []
+    rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
     for it in suite.combinations:
         cells = (it.spec.target, it.spec.workload, ",".join(it.spec.nemeses) or "none", it.options)
         rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(it)} |")
     return "\n".join([*rows, "", ""])
 
 
-def to_junit(suite: Suite, failing: Collection[str]) -> str:
-    """A test case for each combination. Names do not depend on seeds, so CI can compare suites.
+def to_junit(suite: Suite, failing: Collection[str], out: Path) -> str:
+    """The test cases of all combinations. Names do not depend on seeds, so CI can compare suites.
 
-    ``failing`` has the outcomes that fail the suite. A combination without a conclusive run also
-    fails.
+    One test case has the runs of a combination that passed or found a violation. It fails if there
+    are none. The runs with each other outcome are another test case, which is skipped unless the
+    outcome is in ``failing``.
     """
     root = ET.Element("testsuite", name="harness.suite", timestamp=clean(suite.began)[:19])
+    passed, broken = RunOutcome.PASSED.word, RunOutcome.BROKEN.word
     for place, it in enumerate(suite.combinations):
-        name = clean(f"harness.{it.spec.target}")
-        case = ET.SubElement(root, "testcase", classname=name, name=clean(str(it)))
-        for failure in suite.failures:
-            if place in failure.seen and failure.word in failing:
-                tag = "failure" if failure.word == RunOutcome.BROKEN.word else "error"
-                words = clean(failure.first.sentence)
-                problem = ET.SubElement(case, tag, type=clean(failure.kind), message=words)
-                again = (f"{head}: {spec_command(one.spec)}" for head, one in examples(failure))
-                problem.text = "\n".join([words, how_often(failure), *again, ""])
-        if not it.tested and case.find("error") is None:
+        classname = clean(f"harness.{it.spec.target}")
+        seconds = it.seconds.get(passed, 0.0) + it.seconds.get(broken, 0.0)
+        cases = {broken: add_case(root, classname, str(it), seconds)}
+        for word in sorted(it.words.keys() - {passed, broken}):
+            name = f"{it} ({outcome(word)} runs)"
+            cases[word] = add_case(root, classname, name, it.seconds[word])
+        for failure in (one for one in suite.failures if place in one.seen):
+            tag = "error" if failure.word in failing else "skipped"
+            problem = ET.SubElement(
+                cases[failure.word],
+                "failure" if failure.word == broken else tag,
+                type=title(failure),
+                message=clean(failure.first.sentence),
+            )
+            problem.text = "\n".join([status(failure), *_details(failure, suite, out), ""])
+        if not it.tested:
             why = "no conclusive run" if it.done else "there was no time for a run"
-            ET.SubElement(case, "error", type=RunOutcome.INCONCLUSIVE.word, message=why)
-        ET.SubElement(case, "system-out").text = words_of(it)
+            ET.SubElement(cases[broken], "error", type=RunOutcome.INCONCLUSIVE.word, message=why)
+        ET.SubElement(cases[broken], "system-out").text = words_of(it)
     return document(root, _seconds(suite))
 
 
@@ -168,6 +240,7 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
         "exit_code": exit_code,
         "began": suite.began,
         "ended": suite.ended or None,
+        "tested": _tested_data(suite.tested),
         "combinations": [
             {"name": str(it), "planned": it.planned, "runs": dict(it.words)}
             for it in suite.combinations
@@ -176,12 +249,18 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
             {
                 "system": it.system,
                 "verdict": it.word,
+                "title": title(it),
+                "cause": it.cause or None,
+                "symptoms": dict(it.symptoms),
                 "kind": it.kind,
                 "enough": it.shape or None,
                 "found": it.share.found,
                 "tried": it.share.tried,
                 "since": it.since,
                 "new": it.new,
+                "status": it.origin.novelty.value,
+                "good": _tested_data(it.origin.good),
+                "bad": _tested_data(it.origin.bad),
                 **{
                     name: {
                         "seed": one.spec.seed,
@@ -196,3 +275,7 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
         ],
         "made_twice": [{"seed": it.spec.seed, "why": it.sentence} for it in suite.again],
     }
+
+
+def _tested_data(tested: Tested | None) -> dict[str, str | None] | None:
+    return {name: text or None for name, text in asdict(tested).items()} if tested else None

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
+from harness.core.novelty import Origin, Tested
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 
@@ -32,9 +33,11 @@ class RunSummary:
         digest: a hash over all recorded data.
         limits: the name of each internal limit of the target, and whether the run reached it
             (:class:`harness.core.protocols.HasLimits`).
-        kind: a text that is the same for failures of the same kind. For a violation, it names the
-            check that found the first one, and the most severe finding of this check. For other
-            failures, it is the outcome. Empty if the run passed.
+        kind: for a violation, the check that found the first one, and the most severe finding of
+            this check. For other failures, the outcome. Empty if the run passed.
+        symptom: the most severe finding of all checks. Empty without a violation.
+        cause: the likely cause of the violation (:mod:`harness.core.causes`). Empty if it is
+            unknown. Only suites determine it.
         shape: the kinds of faults that are enough to cause the failure. Empty if they were not
             determined.
         before: the problem of this machine that made an earlier attempt fail, so that the run was
@@ -56,6 +59,8 @@ class RunSummary:
     interrupted: bool = False
     limits: Mapping[str, bool] = field(default_factory=dict)
     kind: str = ""
+    symptom: str = ""
+    cause: str = ""
     shape: str = ""
     before: str = ""
     packed: bytes = b""
@@ -197,12 +202,14 @@ class Combination:
         options: the options besides system, workload and faults, as text.
         planned: the number of runs to make.
         words: the number of finished runs for each outcome.
+        seconds: the time that the runs with each outcome took together.
     """
 
     spec: RunSpec
     options: str = ""
     planned: int = 0
     words: Mapping[str, int] = field(default_factory=dict)
+    seconds: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def done(self) -> int:
@@ -239,28 +246,45 @@ class Failure:
     Attributes:
         system: the system under test.
         word: the outcome of the runs.
-        kind, shape: identify the failure, see :class:`RunSummary`.
+        title: the cause for people, or else the harm. Empty without a violation.
+        cause: the id of the cause (:mod:`harness.core.causes`). Empty if it is unknown.
+        symptoms: for each finding, the number of runs in which it was the most severe one.
+        kind: the kind of the first run, see :class:`RunSummary`.
+        shape: the most frequent shape of the runs, see :class:`RunSummary`.
         seen: the combinations in which the failure occurred, as positions in the suite.
         share: how many of the runs of these combinations had the failure.
-        since: when the failure first occurred, in this suite or an earlier one (UTC, ISO 8601).
-        new: whether the failure occurred in no earlier suite.
-        without: how many runs of the same combinations were made in earlier suites before the
-            failure first occurred.
-        first: the earliest run of this suite with the failure.
+        origin: when the failure began, in this suite or an earlier one.
+        first: the earliest run of this suite with the failure. Runs with a folder are preferred.
         quickest: the run of this suite that found the failure in the shortest time.
     """
 
     system: str
     word: str
+    title: str
+    cause: str
+    symptoms: Mapping[str, int]
     kind: str
     shape: str
     seen: tuple[int, ...]
     share: Share
-    since: str
-    new: bool
-    without: int
+    origin: Origin
     first: Example
     quickest: Example
+
+    @property
+    def new(self) -> bool:
+        """Whether a change of the code or of the options is the likely reason."""
+        return self.origin.novelty.new
+
+    @property
+    def since(self) -> str:
+        """When the failure first occurred (UTC, ISO 8601)."""
+        return self.origin.since
+
+    @property
+    def without(self) -> int:
+        """The number of runs of the same combinations before the failure first occurred."""
+        return self.origin.without
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,3 +301,5 @@ class Suite:
 
     The ``sentence`` of each run describes the problem.
     """
+    tested: Tested | None = None
+    """The code that the suite tested. None if it is unknown."""

@@ -51,6 +51,17 @@ class StoredFormat:
         return data
 
 
+def _add_causes(db: Any) -> Any:
+    """Converts results.sqlite to version 2. Old runs have no cause, and their code is unknown."""
+    for table, column in (("suites", "tested"), ("runs", "symptom"), ("runs", "cause")):
+        db.execute(f"alter table {table} add column {column} text not null default ''")
+    db.execute(
+        "update runs set symptom = substr(kind, instr(kind, ': ') + 2) where instr(kind, ': ')"
+    )
+    db.execute("drop index if exists failed")
+    return db
+
+
 STORED = {
     "plan.json": StoredFormat(),
     "meta.json": StoredFormat(),
@@ -59,7 +70,7 @@ STORED = {
     "samples.jsonl": StoredFormat(),
     "verdict.json": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),
-    "results.sqlite": StoredFormat(),
+    "results.sqlite": StoredFormat(2, {1: _add_causes}),
 }
 """The stored formats by file name.
 

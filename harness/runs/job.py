@@ -9,6 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.checks.registry import TRACED
+from harness.checker.explain.causes import root_cause
 from harness.core.campaign import RunSummary
 from harness.core.errors import HarnessError
 from harness.core.plan import RunSpec
@@ -41,7 +42,7 @@ def found_ns(record: RunRecord) -> int | None:
 
 def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
     """Converts the record of a run to its summary."""
-    how = record.ending
+    how, worst = record.ending, gravest(record.results)
     judges = record.plan.checkers if record.plan else ()
     return RunSummary(
         spec=spec,
@@ -56,11 +57,12 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         outside=any(name in judges and name not in TRACED for name in found_by(record)),
         interrupted=record.interrupted,
         kind=_kind(record),
+        symptom=worst[1].kind if worst else "",
     )
 
 
 def _kind(record: RunRecord) -> str:
-    """Returns a text that identifies the kind of a failure. It is empty if the run passed.
+    """Says how a failure was noticed. The text is empty if the run passed.
 
     For a violation, the text names the check that found the first violation, and the most severe
     finding of this check. For any other failure, it is the outcome.
@@ -140,10 +142,11 @@ class SuiteJob(Job):
         return tried
 
     def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
-        """Adds the run's folder and its necessary faults to the summary, if the run failed."""
+        """Adds the run's folder, its cause and its necessary faults, if the run failed."""
         if tried.exit_code is ExitCode.VALID or tried.interrupted:
             return tried
-        return replace(tried, shape=self._needed_faults(record, tried), packed=pack(record.folder))
+        shape = self._needed_faults(record, tried)
+        return replace(tried, cause=root_cause(record), shape=shape, packed=pack(record.folder))
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
         """Shrinks a failure, and returns the kinds of faults that are enough to cause it.

@@ -13,6 +13,7 @@ from typing import Protocol
 from harness import reports
 from harness.core.campaign import Combination, RunSummary
 from harness.core.errors import EnvironmentFailure, HarnessError
+from harness.core.grouping import Signs, group
 from harness.core.plan import RunSpec
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode
@@ -95,7 +96,7 @@ class Queue:
 
 @dataclass(slots=True)
 class SuiteRun:
-    """A suite in progress. ``keep`` is the number of folders kept for each kind of failure."""
+    """A suite in progress. ``keep`` is the number of folders kept for each symptom of a failure."""
 
     results: Results
     number: int
@@ -104,8 +105,8 @@ class SuiteRun:
     progress: Progress
     scheduler: str = ""
     queues: dict[int, Queue] = field(default_factory=dict)
-    shown: set[str] = field(default_factory=set)
-    """The kinds of violations that were already printed."""
+    seen: set[Signs] = field(default_factory=set)
+    """What the runs with a violation have seen so far."""
     made: Mapping[int, Combination] = field(init=False)
     known: dict[RunSpec, int] = field(init=False)
 
@@ -186,15 +187,17 @@ class SuiteRun:
         number = self.known[replace(run.spec, seed=0)]
         self.queues[number].back += 1
         folder = None
-        if run.packed and self.results.kept(self.number, run.kind) < self.keep:
+        if run.packed and self.results.kept(self.number, run) < self.keep:
             folder = self.results.place(number, run.spec)
             unpack(run.packed, folder)
             reports.write(load_run(folder), folder)
         self.results.add(number, run, folder)
         job.known[run.kind] += bool(run.shape)
-        if run.exit_code is ExitCode.VIOLATION and run.kind not in self.shown:
-            self.shown.add(run.kind)
-            self.progress.line(f"{self.made[number]}, seed {run.spec.seed}: {run.sentence}")
+        if run.exit_code is ExitCode.VIOLATION:
+            before = len(group(self.seen))
+            self.seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
+            if len(group(self.seen)) > before:
+                self.progress.line(f"{self.made[number]}, seed {run.spec.seed}: {run.sentence}")
         self.progress.step(f"{self.made[number]}: {run.word}")
 
 

@@ -13,18 +13,19 @@ import shutil
 import sqlite3
 import tarfile
 import time
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import lru_cache
 from pathlib import Path
 
-from harness.core.campaign import Combination, Example, Failure, RunSummary, Share, Suite
+from harness.core.campaign import Combination, Example, RunSummary, Suite
 from harness.core.errors import EnvironmentFailure, FormatError, UsageError
+from harness.core.novelty import Tested
 from harness.core.plan import RunSpec
 from harness.core.stored_formats import STORED
-from harness.store.codec import parse, to_json
+from harness.store.codec import to_json
+from harness.store.failures import RUNS, failures, spec_of, tested_of
 
 FILE = "results.sqlite"
 LOCK = ".suite"
@@ -36,7 +37,7 @@ UNDER_WAY = ".under-way"
 _SCHEMA = """
 create table if not exists suites (
   number integer primary key, began text not null, ended text not null default '',
-  seed integer not null, seeds integer not null);
+  seed integer not null, seeds integer not null, tested text not null default '');
 create table if not exists combinations (
   number integer primary key, suite integer not null, system text not null, spec text not null,
   options text not null);
@@ -44,14 +45,15 @@ create table if not exists runs (
   combination integer not null, seed integer not null, at text not null, word text not null,
   sentence text not null, kind text not null, shape text not null, found_s real, wall_s real,
   digest text not null, before text not null, folder text not null,
+  symptom text not null default '', cause text not null default '',
   primary key (combination, seed)) without rowid;
-create index if not exists failed on runs (kind, shape) where kind != '';
+create index if not exists of_suite on combinations (suite);
 create index if not exists twice on runs (at) where before != ''
 """
 """The tables of the current version. A change needs a new version of results.sqlite, with a
 converter, in :mod:`harness.core.stored_formats`."""
 
-_SUMMARY = ("word", "sentence", "kind", "shape", "wall_s", "digest", "before")
+_SUMMARY = ("word", "sentence", "kind", "symptom", "cause", "shape", "wall_s", "digest", "before")
 """Columns of the table ``runs`` that store a field of :class:`RunSummary`.
 
 Column and field have the same name.
@@ -122,11 +124,18 @@ class Results:
         """Closes the file and releases the lock. It may be called several times."""
         self._opened.close()
 
-    def begin(self, combinations: Sequence[Combination], seed: int, seeds: int) -> int:
+    def begin(
+        self,
+        combinations: Sequence[Combination],
+        seed: int,
+        seeds: int,
+        tested: Tested | None = None,
+    ) -> int:
         """Stores a new suite and returns its number."""
         with self._db:
             number = self._db.execute(
-                "insert into suites (began, seed, seeds) values (?, ?, ?)", (_now(), seed, seeds)
+                "insert into suites (began, seed, seeds, tested) values (?, ?, ?, ?)",
+                (_now(), seed, seeds, to_json(tested).decode() if tested else ""),
             ).lastrowid
             assert number is not None
             self._db.executemany(
@@ -137,6 +146,12 @@ class Results:
                 ),
             )
         return number
+
+    def resume(self, suite: int, tested: Tested) -> None:
+        """Prepares a suite for more runs. If the code has changed, it now counts as unknown."""
+        with self._db:
+            query = "update suites set tested = '' where number = ? and tested != ?"
+            self._db.execute(query, (suite, to_json(tested).decode()))
 
     def end(self, suite: int) -> None:
         """Marks a suite as ended. It can still be resumed."""
@@ -158,16 +173,17 @@ class Results:
         """The combinations of a suite by number, each with the outcomes of its runs so far."""
         planned = len(self.seeds(suite))
         query = "select number, spec, options from combinations where suite = ? order by number"
-        words = "select word, count(*) from runs where combination = ? group by word order by 2"
-        return {
-            number: Combination(
-                _spec(spec),
-                options,
-                planned,
-                dict(self._db.execute(words, (number,)).fetchall()[::-1]),
-            )
-            for number, spec, options in self._db.execute(query, (suite,)).fetchall()
-        }
+        words = (
+            "select word, count(*), total(wall_s) from runs where combination = ? "
+            "group by word order by 2 desc, 1 desc"
+        )
+        found = {}
+        for number, spec, options in self._db.execute(query, (suite,)).fetchall():
+            rows = self._db.execute(words, (number,)).fetchall()
+            counts = {word: count for word, count, _ in rows}
+            seconds = {word: wall_s for word, _, wall_s in rows}
+            found[number] = Combination(spec_of(spec), options, planned, counts, seconds)
+        return found
 
     def has(self, combination: int, seed: int) -> bool:
         """Whether the run of this combination with this seed has ended."""
@@ -181,10 +197,14 @@ class Results:
         stamp = datetime.fromisoformat(began).strftime("%Y%m%dT%H%M%SZ")
         return self._out / spec.name / f"{stamp}-{spec.seed}.{combination}"
 
-    def kept(self, suite: int, kind: str) -> int:
-        """The number of failed runs of one kind whose folders were kept."""
-        query = f"select count(*) {_FROM} where c.suite = ? and r.kind = ? and r.folder != ''"
-        return int(self._db.execute(query, (suite, kind)).fetchone()[0])
+    def kept(self, suite: int, run: RunSummary) -> int:
+        """The number of kept folders of runs that failed in the same way as ``run``."""
+        query = (
+            f"select count(*) {RUNS} where r.folder != '' and "
+            "(c.suite, c.system, r.kind, r.symptom, r.cause) = (?, ?, ?, ?, ?)"
+        )
+        values = (suite, run.spec.target, run.kind, run.symptom, run.cause)
+        return int(self._db.execute(query, values).fetchone()[0])
 
     def add(self, combination: int, tried: RunSummary, folder: Path | None = None) -> None:
         """Stores a run that ended. If the run is stored already, nothing changes."""
@@ -203,101 +223,25 @@ class Results:
     def suite(self, number: int) -> Suite:
         """The complete result of a suite.
 
-        Violations come before other failures. Within each of these groups, failures that did not
-        occur in earlier suites come first.
+        Violations come before other failures. Within each of these groups, new failures come first.
         """
-        query = "select began, ended from suites where number = ?"
-        began, ended = self._db.execute(query, (number,)).fetchone()
+        query = "select began, ended, tested from suites where number = ?"
+        began, ended, tested = self._db.execute(query, (number,)).fetchone()
         combinations = self.combinations(number)
-        failures = sorted(
-            self._failures(number, combinations),
+        found = sorted(
+            failures(self._db, number, combinations),
             key=lambda it: (it.word != "invalid", not it.new, -it.share.found),
         )
-        repeated = "c.suite = ? and r.before != '' order by r.at desc limit ?"
-        again = self._examples(repeated, (number, AGAIN), combinations, "r.before")
-        every = tuple(combinations.values())
-        return Suite(number, began, ended, every, tuple(failures), again)
-
-    def _failures(self, suite: int, combinations: dict[int, Combination]) -> Iterator[Failure]:
-        """The failures of a suite.
-
-        Failed runs of the same system count as one failure if their ``word``, ``kind`` and
-        ``shape`` are equal (:class:`~harness.core.campaign.RunSummary`).
-        """
-        groups = self._db.execute(
-            f"select c.system, r.word, r.kind, r.shape, count(*) {_FROM} where c.suite = ? "
-            "and r.kind != '' group by 1, 2, 3, 4 order by r.shape = '', 5 desc",
-            (suite,),
-        ).fetchall()
-        shapes: dict[tuple[str, str, str], list[tuple[str, int]]] = {}
-        for system, word, kind, shape, count in groups:
-            known = shapes.setdefault((system, word, kind), [])
-            if shape or not known:
-                known.append((shape, count))
-            else:  # Runs that were not shrunk have no shape. They count for the most frequent one.
-                known[0] = known[0][0], known[0][1] + count
-        for (system, word, kind), found in shapes.items():
-            same = "c.system = ? and r.word = ? and r.kind = ?"
-            where = self._db.execute(
-                f"select distinct r.combination {_FROM} where c.suite = ? and {same}",
-                (suite, system, word, kind),
-            )
-            numbers = {number for (number,) in where}
-            specs = {combinations[number].spec for number in numbers}
-            seen = tuple(place for place, it in enumerate(combinations) if it in numbers)
-            tried = sum(combinations[number].done for number in numbers)
-            for place, (shape, count) in enumerate(found):
-                here = f"{same} and r.shape in (?, ?)"
-                values = (system, word, kind, shape, shape if place else "")
-                since, earliest = self._db.execute(
-                    f"select min(r.at), min(c.suite) {_FROM} where {here}", values
-                ).fetchone()
-                ours = f"c.suite = ? and {here} order by"
-                (first,), (quickest,) = (
-                    self._examples(f"{ours} {order} limit 1", (suite, *values), combinations)
-                    for order in ("r.at, r.seed", "r.shape = '', r.found_s, r.seed")
-                )
-                share = Share(count, tried)
-                (without,) = self._db.execute(
-                    "select count(*) from runs where combination in "
-                    f"({', '.join(map(str, self._same_before(earliest, specs)))})"
-                ).fetchone()
-                new = earliest == suite
-                yield Failure(
-                    system, word, kind, shape, seen, share, since, new, without, first, quickest
-                )
-
-    def _same_before(self, suite: int, specs: Set[RunSpec]) -> Iterator[int]:
-        """The numbers of the combinations in earlier suites whose spec is one of ``specs``.
-
-        The stored texts are decoded before they are compared. Equal specs may have different texts,
-        because newer versions store more fields.
-        """
-        query = "select number, spec from combinations where suite < ?"
-        for number, spec in self._db.execute(query, (suite,)):
-            if _spec(spec) in specs:
-                yield number
-
-    def _examples(
-        self,
-        where: str,
-        values: Sequence[object],
-        combinations: dict[int, Combination],
-        words: str = "r.sentence",
-    ) -> tuple[Example, ...]:
-        query = f"select r.combination, r.seed, {words}, r.folder {_FROM} where {where}"
-        return tuple(
-            Example(replace(combinations[number].spec, seed=seed), sentence, folder)
-            for number, seed, sentence, folder in self._db.execute(query, values)
+        query = (
+            f"select c.spec, r.seed, r.before, r.folder {RUNS} "
+            "where c.suite = ? and r.before != '' order by r.at desc limit ?"
         )
-
-
-_FROM = "from runs r join combinations c on c.number = r.combination"
-
-
-@lru_cache(maxsize=10_000)
-def _spec(text: str) -> RunSpec:
-    return parse(text.encode(), RunSpec, FILE)
+        again = tuple(
+            Example(replace(spec_of(spec), seed=seed), problem, folder)
+            for spec, seed, problem, folder in self._db.execute(query, (number, AGAIN))
+        )
+        every = tuple(combinations.values())
+        return Suite(number, began, ended, every, tuple(found), again, tested_of(tested))
 
 
 def _convert(db: sqlite3.Connection, version: int) -> None:

@@ -46,6 +46,7 @@ class Served:
         save_judgement(folder.path, ending, ())
         folder.close()
         tried = RunSummary(spec, "invalid", ExitCode.VIOLATION, sentence, found_ns=1, kind=kind)
+        tried = replace(tried, symptom=kind.partition(": ")[2])
         self.results.add(place, tried, folder.path)
         return folder.path
 
@@ -104,8 +105,9 @@ def test_failures_appear_while_the_suite_runs(browser: Browser, served: Served) 
     expect(page.get_by_role("heading", level=1)).to_have_text(
         f"{HOSTILE} broke its promises in 1 of 1 run"
     )
-    expect(page.locator(".failure h3")).to_have_text(f"✕ 7 additions are lost {HOSTILE}")
-    expect(page.locator(".failure .muted")).to_have_text(f"{HOSTILE}, {LOST}")
+    expect(page.locator(".failure h3")).to_have_text(f"✕ {HOSTILE}: lost data")
+    expect(page.locator(".failure")).to_contain_text(f"7 additions are lost {HOSTILE}")
+    expect(page.locator(".failure")).to_contain_text("Symptoms: lost element (1)")
     expect(page.locator(".failure code")).to_contain_text("--seed 3")
     expect(page.locator("img")).to_have_count(0)
     for scheme in ("light", "dark"):

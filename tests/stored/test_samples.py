@@ -8,13 +8,20 @@ from __future__ import annotations
 import json
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
 from enum import Enum
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from harness.core.campaign import Combination, RunSummary
+from harness.core.causes import UNREPLICATED
+from harness.core.novelty import Novelty, Tested
+from harness.core.verdict import ExitCode
 from harness.store import load_run
+from harness.store.results import Results
 from tests.cli.commands import harness, last_json
 from tests.stored.make import describe
 
@@ -111,3 +118,18 @@ def test_a_suite_is_resumed(samples: Path) -> None:
     assert (failure["kind"], failure["since"]) == (before["kind"], before["since"])
     assert failure["first"]["run"] == before["first"]["folder"]
     assert failure["found"] == 3
+
+
+def test_a_stored_failure_is_known_to_the_next_suite(samples: Path) -> None:
+    """The next suite knows the cause and sees a loss, although the sample may have neither."""
+    with closing(Results(samples / "suite", make=True)) as results:
+        earlier = results.suite(1)
+        (before,) = earlier.failures
+        assert before.symptoms == {UNREPLICATED: 1}
+        spec = earlier.combinations[before.seen[0]].spec
+        number = results.begin([Combination(spec)], 0, 1, Tested("abc"))
+        (place,) = results.combinations(number)
+        run = RunSummary(spec, "invalid", ExitCode.VIOLATION, "", kind=before.kind)
+        results.add(place, replace(run, symptom="lost write", cause=UNREPLICATED))
+        (now,) = results.suite(number).failures
+    assert (now.origin.novelty, now.since) == (Novelty.KNOWN, before.since)

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 from harness.core.campaign import Combination, RunSummary
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.novelty import Novelty
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.store.results import Results, pack, unpack
@@ -29,7 +30,8 @@ def summary(spec: RunSpec, seed: int, kind: str, shape: str = "", found_s: int =
     word, code = ("invalid", ExitCode.VIOLATION) if kind else ("valid", ExitCode.VALID)
     found_ns = found_s * 10**9 if kind else None
     made = replace(spec, seed=seed)
-    return RunSummary(made, word, code, f"seed {seed}", found_ns=found_ns, kind=kind, shape=shape)
+    run = RunSummary(made, word, code, f"seed {seed}", found_ns=found_ns, kind=kind, shape=shape)
+    return replace(run, symptom=kind.partition(": ")[2])
 
 
 @pytest.fixture
@@ -41,7 +43,7 @@ def results(tmp_path: Path) -> Iterator[Results]:
 outcomes = st.tuples(
     st.integers(0, 2),
     st.integers(0, 5),
-    st.sampled_from(["", "set: lost", "liveness: none"]),
+    st.sampled_from(["", "set: lost element", "availability: no service"]),
     st.integers(1, 9),
 )
 
@@ -85,21 +87,32 @@ def test_counts_are_right(
             kind == it.kind and SPECS[place].target == it.system
             for (place, _), (kind, _) in old.items()
         )
-        assert it.new is not seen_before
-        specs = {SPECS[place] for place in it.seen}
-        assert it.without == (it.new and sum(SPECS[place] in specs for place, _ in old))
+        if it.origin.novelty is Novelty.KNOWN:
+            assert seen_before
+        else:
+            specs = {SPECS[place] for place in it.seen}
+            assert not seen_before
+            assert it.without == sum(SPECS[place] in specs for place, _ in old)
         assert it.quickest.spec.seed in {s for (_, s), t in same.items() if t == min(same.values())}
     assert [it.new for it in found.failures] == sorted(it.new for it in found.failures)[::-1]
 
 
-def test_failures_differ_by_shape(results: Results) -> None:
+def test_the_needed_faults_do_not_divide_a_failure(results: Results) -> None:
     number = results.begin(COMBINATIONS[:1], 0, 9)
     (place,) = results.combinations(number)
     for seed, shape in enumerate(["kill", "", "partition", "partition", "kill", "partition"]):
-        results.add(place, summary(SPECS[0], seed, "set: lost", shape))
+        results.add(place, summary(SPECS[0], seed, "set: lost element", shape))
     found = {it.shape: it.share.found for it in results.suite(number).failures}
-    # The run without a shape counts for the most frequent one.
-    assert found == {"partition": 4, "kill": 2}
+    assert found == {"partition": 6}
+
+
+def test_each_cause_has_its_own_folders(results: Results, tmp_path: Path) -> None:
+    number = results.begin(COMBINATIONS[:1], 0, 9)
+    (place,) = results.combinations(number)
+    run = summary(SPECS[0], 0, "set: lost element")
+    results.add(place, run, tmp_path / "kept")
+    assert results.kept(number, run) == 1
+    assert results.kept(number, replace(run, cause="not on disk")) == 0
 
 
 def test_one_process_writes_and_others_read(results: Results, tmp_path: Path) -> None:

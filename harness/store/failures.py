@@ -1,0 +1,120 @@
+"""Reads the failures of a suite from results.sqlite, and compares them with earlier suites."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import lru_cache
+
+from harness.core.campaign import Combination, Example, Failure, Share
+from harness.core.grouping import Group, Signs, group
+from harness.core.novelty import Tally, Tested, origin
+from harness.core.plan import RunSpec
+from harness.store.codec import parse
+
+RUNS = "from runs r join combinations c on c.number = r.combination"
+
+
+@lru_cache(maxsize=10_000)
+def spec_of(text: str) -> RunSpec:
+    """Decodes a stored spec. Equal specs may have different texts, because versions add fields."""
+    return parse(text.encode(), RunSpec, "results.sqlite")
+
+
+def tested_of(text: str) -> Tested | None:
+    """Decodes the code that a suite tested. None if it is unknown."""
+    return parse(text.encode(), Tested, "results.sqlite") if text else None
+
+
+@dataclass(frozen=True, slots=True)
+class _Failed:
+    """A failed run. ``spec`` is that of its combination."""
+
+    signs: Signs
+    spec: RunSpec
+    combination: int
+    seed: int
+    at: str
+    shape: str
+    found_s: float
+    sentence: str
+    folder: str
+
+    @property
+    def example(self) -> Example:
+        """The run as a summary shows it."""
+        return Example(replace(self.spec, seed=self.seed), self.sentence, self.folder)
+
+
+@dataclass(frozen=True, slots=True)
+class _Suite:
+    """A suite with its failures, and the number of conclusive runs for each spec."""
+
+    tested: Tested | None
+    failures: list[tuple[Group, list[_Failed]]]
+    conclusive: Counter[RunSpec]
+
+    def tally(self, runs: Sequence[_Failed], specs: set[RunSpec]) -> Tally:
+        """Counts how often a failure with these ``runs`` occurred with ``specs``."""
+        found = [it for it in runs if it.spec in specs]
+        total = sum(self.conclusive[it] for it in specs)
+        total += sum(it.signs.word != "invalid" for it in found)
+        return Tally(self.tested, min((it.at for it in runs), default=""), len(found), total)
+
+    def runs_of(self, later: Group) -> list[_Failed]:
+        """The runs of this suite that had the failure of a later suite."""
+        return [run for it, runs in self.failures if later.continues(it) for run in runs]
+
+
+def failures(
+    db: sqlite3.Connection, suite: int, combinations: Mapping[int, Combination]
+) -> Iterator[Failure]:
+    """Yields the failures of a suite, which has these ``combinations``."""
+    query = "select number, tested from suites where number <= ? order by number"
+    *earlier, now = (_read(db, *row) for row in db.execute(query, (suite,)).fetchall())
+    ran = {spec for it in earlier for spec in it.conclusive}
+    for found, runs in now.failures:
+        numbers = {it.combination for it in runs}
+        specs = {it.spec for it in runs}
+        # If old options show the failure too, then new options are not its reason.
+        specs = specs & ran or specs
+        tallies = [it.tally(it.runs_of(found), specs) for it in earlier]
+        began = origin([*tallies, now.tally(runs, specs)])
+        first = min(runs, key=lambda it: (not it.folder, it.at))
+        shapes = Counter(it.shape for it in runs if it.shape)
+        yield Failure(
+            system=found.system,
+            word=first.signs.word,
+            title=found.title,
+            cause=found.cause,
+            symptoms=dict(Counter(it.signs.symptom for it in runs if found.title).most_common()),
+            kind=first.signs.kind,
+            shape=max(shapes, key=shapes.__getitem__, default=""),
+            seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
+            share=Share(len(runs), sum(combinations[it].done for it in numbers)),
+            origin=began,
+            first=first.example,
+            quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
+        )
+
+
+def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
+    rows = db.execute(
+        "select c.system, r.word, r.kind, r.symptom, r.cause, c.spec, c.number, r.seed, r.at, "
+        f"r.shape, ifnull(r.found_s, 0), r.sentence, r.folder {RUNS} "
+        "where c.suite = ? and r.kind != '' order by r.at, r.seed",
+        (suite,),
+    )
+    runs = [_Failed(Signs(*row[:5]), spec_of(row[5]), *row[6:]) for row in rows]
+    groups = group(dict.fromkeys(it.signs for it in runs))
+    conclusive: Counter[RunSpec] = Counter()
+    for spec, count in db.execute(
+        f"select c.spec, count(*) {RUNS} where c.suite = ? and r.word in ('valid', 'invalid') "
+        "group by c.number",
+        (suite,),
+    ):
+        conclusive[spec_of(spec)] += count
+    found = [(it, [run for run in runs if run.signs in it.signs]) for it in groups]
+    return _Suite(tested_of(tested), found, conclusive)

@@ -1,0 +1,134 @@
+"""Tests the summary of a suite, from stored runs to lines, JUnit XML and the page."""
+
+from __future__ import annotations
+
+import xml.etree.ElementTree as ET
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from harness.core import causes
+from harness.core.campaign import Combination, RunSummary, Suite
+from harness.core.novelty import Tested
+from harness.core.plan import RunSpec
+from harness.core.verdict import ExitCode
+from harness.reports import index, suites
+from harness.store.results import Results
+
+SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
+OUT = Path("runs")
+OLD, NEW = Tested("a" * 40, harness="1"), Tested("b" * 40, harness="1")
+
+PASSED = RunSummary(SET, "valid", ExitCode.VALID, "", wall_s=2.0)
+TOO_LITTLE = RunSummary(SET, "inadequate", ExitCode.INADEQUATE, "Few.", wall_s=5, kind="inadequate")
+BROKEN = replace(PASSED, word="invalid", exit_code=ExitCode.VIOLATION, sentence="Gone.")
+LOSS = replace(BROKEN, kind="set: lost element", symptom="lost element")
+DISCARDED = replace(LOSS, cause=causes.UNREPLICATED)
+STALE = replace(BROKEN, spec=REGISTER, kind="linearizable: stale read", symptom="stale read")
+
+
+@dataclass
+class Project:
+    results: Results
+    out: Path
+
+    def suite(self, tested: Tested, *runs: RunSummary, resumed: Tested | None = None) -> Suite:
+        """Stores a suite with these runs, and reads it again."""
+        specs = list(dict.fromkeys(it.spec for it in runs))
+        number = self.results.begin([*map(Combination, specs)], 0, len(runs), tested)
+        self.results.resume(number, resumed or tested)
+        places = dict(zip(specs, self.results.combinations(number), strict=True))
+        for seed, run in enumerate(runs):
+            seeded = replace(run, spec=replace(run.spec, seed=seed))
+            self.results.add(places[run.spec], seeded, self.out / f"run{seed}")
+        return self.results.suite(number)
+
+    def summary(self, tested: Tested, *runs: RunSummary) -> str:
+        return "\n".join(suites.lines(self.suite(tested, *runs), OUT))
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Iterator[Project]:
+    with closing(Results(tmp_path, make=True)) as results:
+        yield Project(results, tmp_path)
+
+
+def test_one_bug_is_one_failure_and_then_known(project: Project) -> None:
+    first = project.summary(OLD, LOSS, DISCARDED, STALE, PASSED)
+    assert first.count("✕") == 1
+    assert "before a majority has them  (new: no earlier suite tested these options)" in first
+    assert "symptoms lost element (2), stale read (1)\n" in first
+    assert "in 3 of 4 such runs" in first
+    second = project.summary(OLD, STALE, PASSED)
+    assert second.count("✕") == 1
+    assert "(known since 20" in second
+
+
+def test_a_new_failure_names_its_commits(project: Project) -> None:
+    project.suite(OLD, *[PASSED] * 4)
+    suite = project.suite(NEW, *[LOSS] * 4)
+    for text in (
+        "\n".join(suites.lines(suite, OUT)),
+        suites.to_markdown(suite, OUT).replace("\\", ""),
+        suites.to_junit(suite, {"invalid"}, OUT),
+        index.render(index.Index([], suite), OUT),
+    ):
+        assert "new: not in 4 earlier runs" in text
+        assert "last without it: aaaaaaaaaa, first with it: bbbbbbbbbb" in text
+        assert "harness bisect runs/run0 --good aaaaaaaaaa" in text
+
+
+@pytest.mark.parametrize(
+    ("now", "words"),
+    [
+        (OLD, "first seen, but not caused by a change"),
+        (replace(OLD, changes="1"), "first with it: aaaaaaaaaa with uncommitted changes"),
+        (replace(OLD, files="1"), "began    files have changed"),
+        (replace(OLD, harness="2"), "began    the harness has changed from 1 to 2"),
+    ],
+)
+def test_one_commit_is_not_bisected(project: Project, now: Tested, words: str) -> None:
+    project.suite(OLD, *[PASSED] * 4)
+    text = project.summary(now, *[LOSS] * 4)
+    assert words in text
+    assert "bisect" not in text
+
+
+def test_inconclusive_runs_do_not_show_that_a_commit_was_good(project: Project) -> None:
+    project.suite(OLD, PASSED, *[TOO_LITTLE] * 9)
+    assert "may be old: 1 earlier run could have missed it" in project.summary(NEW, *[LOSS] * 4)
+
+
+def test_new_options_are_the_reason_only_if_old_ones_pass(project: Project) -> None:
+    project.suite(OLD, PASSED)
+    assert "new: no earlier suite tested these options" in project.summary(OLD, PASSED, STALE)
+    counter = replace(LOSS, spec=replace(SET, workload="counter"))
+    assert "not caused by a change" in project.summary(OLD, LOSS, *[counter] * 9)
+
+
+def test_a_suite_that_is_resumed_with_other_code_has_no_commit(project: Project) -> None:
+    assert project.suite(OLD, PASSED).tested == OLD
+    assert project.suite(OLD, PASSED, resumed=NEW).tested is None
+
+
+@pytest.mark.parametrize(("failing", "tag"), [((), "skipped"), (("inadequate",), "error")])
+def test_junit_has_times_and_no_inconclusive_run_passes(
+    project: Project, failing: tuple[str, ...], tag: str
+) -> None:
+    other = replace(TOO_LITTLE, spec=replace(SET, workload="counter"))
+    suite = project.suite(OLD, PASSED, PASSED, TOO_LITTLE, STALE, other)
+    root = ET.fromstring(suites.to_junit(suite, {"invalid", *failing}, OUT))
+    cases = {
+        case.get("name"): (case.get("time"), [it.tag for it in case if it.tag != "system-out"])
+        for case in root.iter("testcase")
+    }
+    assert cases == {
+        "shop set partition": ("4.000", []),
+        "shop set partition (inconclusive runs)": ("5.000", [tag]),
+        "shop register partition": ("2.000", ["failure"]),
+        "shop counter partition": ("0.000", ["error"]),
+        "shop counter partition (inconclusive runs)": ("5.000", [tag]),
+    }
