@@ -1,7 +1,7 @@
 """The causes by which suites group failed runs (:mod:`harness.core.grouping`).
 
 Suites store the id of a cause, so an id never changes. A violation in the nodes' traces is a cause
-too. Its id is the id of its finding.
+too. Its id is the id of its finding, unless :data:`OF_TRACES` has another one.
 """
 
 from __future__ import annotations
@@ -18,6 +18,17 @@ APPLIED_TWICE = "applied twice"
 REFUSED_BUT_APPLIED = "refused but applied"
 EXPIRED_LOCK = "expired lock"
 EXITS = findings.DOES_NOT_START_AGAIN
+LOGS_DIVERGE = "logs diverge"
+
+OF_TRACES = dict.fromkeys(
+    (
+        *(findings.LOGS_DO_NOT_MATCH, findings.TWO_WRITES_IN_ONE_PLACE),
+        *(findings.COMMITTED_ENTRY_CHANGED, findings.COMMITTED_ENTRY_WAS_DROPPED),
+        findings.LEADER_LACKS_A_COMMITTED_ENTRY,
+    ),
+    LOGS_DIVERGE,
+)
+"""Findings in the traces that have one cause, because chance decides which of them comes first."""
 
 TITLES = {
     UNREPLICATED: "writes are acknowledged before a majority has them",
@@ -29,6 +40,7 @@ TITLES = {
     APPLIED_TWICE: "a repeated request takes effect twice",
     REFUSED_BUT_APPLIED: "a refused request takes effect",
     EXPIRED_LOCK: "locks expire",
+    LOGS_DIVERGE: "the logs of the nodes diverge",
     EXITS: "a server does not start again",
 }
 """The names of the causes for people. Other causes have the name of their finding."""

@@ -80,7 +80,7 @@ def root_cause(record: RunRecord) -> str:
         # An election without a pre-vote only disturbs the leader, so it explains nothing else.
         earlier = first.kind != findings.NO_PRE_VOTE and (first.at_ns or 0) <= (anomaly.at_ns or 0)
         if earlier or first.kind == anomaly.kind:
-            return first.kind
+            return ids.OF_TRACES.get(first.kind, first.kind)
     source = source_of_read(record, anomaly)
     # An old leader can return anything, so other rules fit its answers only by chance.
     rules = {} if source == ids.OLD_LEADER else _RULES

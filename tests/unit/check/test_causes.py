@@ -502,6 +502,7 @@ def test_a_stale_read_is_a_symptom_if_the_old_leader_accepted_writes(
 def test_an_earlier_violation_inside_the_nodes_is_the_cause() -> None:
     record, stale = read_at_the_old_leader()
     inside = Anomaly("logs do not match", "n1 and n2 differ.", at_ns=ms(9_000))
-    assert cause_of(record, stale, inside) == "logs do not match"
+    assert cause_of(record, stale, inside) == ids.LOGS_DIVERGE
+    assert cause_of(record, stale, replace(inside, kind="the vote changed")) == "the vote changed"
     assert cause_of(record, stale, replace(inside, at_ns=ms(30_000))) == ids.OLD_LEADER
     assert cause_of(record, stale, replace(inside, kind=NO_PRE_VOTE)) == ids.OLD_LEADER

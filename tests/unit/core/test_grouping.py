@@ -63,4 +63,4 @@ def test_a_failure_is_recognised_in_a_later_suite(
 def test_the_title_is_the_cause_or_else_the_worst_harm() -> None:
     assert group([STALE, LOSS])[0].title == "lost data"
     assert group([LOSS, NOT_SYNCED])[0].title == "acknowledged data is not on disk"
-    assert group([run("lost write", "logs do not match")])[0].title == "logs do not match"
+    assert group([run("lost write", "the vote changed")])[0].title == "the vote changed"
