@@ -148,7 +148,8 @@ def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) 
 def _healthy(faults: Sequence[FaultRecord], nodes: Sequence[str]) -> frozenset[str]:
     """The largest connected group of nodes that no fault affects.
 
-    Empty if it is unknown which nodes a fault affects.
+    Empty if it is unknown which nodes a fault affects, or if no majority has direct links between
+    all its nodes. Then the only node that reaches a majority may have too old a log to be elected.
     """
     affected: set[str] = set()
     partitions: list[FaultRecord] = []
@@ -160,4 +161,11 @@ def _healthy(faults: Sequence[FaultRecord], nodes: Sequence[str]) -> frozenset[s
         else:
             return frozenset()
     free = [node for node in nodes if node not in affected]
+
+    def is_linked(group: Sequence[str]) -> bool:
+        pairs = itertools.combinations(group, 2)
+        return all(len(reachable(partitions, pair, pair[0])) == 2 for pair in pairs)
+
+    if not any(map(is_linked, itertools.combinations(free, len(nodes) // 2 + 1))):
+        return frozenset()
     return max((reachable(partitions, free, node) for node in free), key=len, default=frozenset())

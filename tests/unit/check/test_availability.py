@@ -9,13 +9,15 @@ import pytest
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.core.faults import FaultRecord, Proof
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
+from harness.core.plan import node_names
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
-from harness.core.values import Value
+from harness.core.values import Value, freeze
 from harness.core.verdict import Verdict
 
 NODES = ("n1", "n2", "n3")
 PROOF = Proof(True, "")
+HUB = {"n1": ["n3", "n4", "n5"], "n3": ["n4", "n5"], "n4": ["n5"]}
 
 
 def fault(kind: str, **resolved: Value) -> FaultRecord:
@@ -104,3 +106,11 @@ def test_a_node_that_leaves_every_call_unanswered(pause: tuple[range, ...], *, w
     assert not wrong or result.anomalies[0].sentence.startswith(
         "n3 did not answer 50 writes in 4.9 s"
     )
+
+
+@pytest.mark.parametrize(("drops", "wrong"), [({"n1": ["n3"]}, True), (HUB, False)])
+def test_a_majority_needs_direct_links(drops: dict[str, list[str]], *, wrong: bool) -> None:
+    """In ``HUB``, only n2 reaches a majority. If its log is old, Raft cannot elect a leader."""
+    partition = fault("partition", drops=freeze(drops))
+    evidence = Evidence(writes(GAP), node_names(5), faults=(partition,))
+    assert (AvailabilityCheck().check(evidence, Limits()).verdict is Verdict.INVALID) == wrong
