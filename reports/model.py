@@ -281,6 +281,15 @@ def _commands(record: RunRecord) -> tuple[Command, ...]:
     return tuple(found)
 
 
+def _left_out(record: RunRecord) -> list[str]:
+    """A sentence about planned faults for which there was no time, if there are any."""
+    planned = len(record.plan.schedule) if record.plan and record.plan.adapts else 0
+    if planned <= len(record.faults):
+        return []
+    number = f"{planned - len(record.faults)} of {planned} planned faults"
+    return [f"There was no time for {number}. Raise --time-limit."]
+
+
 def _notes(
     record: RunRecord, anomaly: Anomaly | None, found_causes: tuple[str, ...]
 ) -> tuple[str, ...]:
@@ -302,7 +311,7 @@ def _notes(
             notes += unread
         case RunOutcome.PASSED:
             more = "One run cannot prove correctness. Try other faults, rates and seeds."
-            notes = [*strengths(record), *unread, *([more] if plan else [])]
+            notes = [*strengths(record), *unread, *_left_out(record), *([more] if plan else [])]
         case RunOutcome.INCONCLUSIVE:
             sentence, reasons = record.ending.sentence, record.ending.adequacy.reasons
             more = "This run does not show whether the system is correct."

@@ -24,7 +24,7 @@ def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     answer = last_json(done)
     assert answer["verdict"] == "valid" and answer["exit_code"] == 0 and answer["seed"] == 7
-    assert answer["stats"]["faults"]["proven"] == answer["stats"]["faults"]["planned"] >= 4
+    assert answer["stats"]["faults"]["proven"] == answer["stats"]["faults"]["injected"] >= 4
     assert answer["noticed"] is None
     assert "seed 7" in done.stdout.splitlines()[0]
     # The live check searched during the run.

@@ -7,6 +7,7 @@ from itertools import pairwise
 
 import pytest
 
+from harness import reports
 from harness.core.events import Noted, RunEvent
 from harness.core.operations import Outcome
 from harness.core.units import SECOND
@@ -68,6 +69,7 @@ def test_a_slow_system_gets_the_first_fault_of_each_nemesis(tmp_path):
     record, notes = run(tmp_path, nemesis="partition,kill", election_timeout=SLOW, time_limit=10)
     assert [it.id for it in record.faults] == ["P1", "K1"]
     assert "No time was left for K2" in notes
+    assert "no time for 1 of 3 planned faults" in " ".join(reports.build(record).notes)
     assert record.ending.word == "valid"
     for one, other in pairwise(record.faults):
         assert one.ended_ns < other.began_ns

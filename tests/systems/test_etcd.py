@@ -46,7 +46,7 @@ def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     answer = last_json(done)
     assert answer["verdict"] == "valid"
-    assert answer["stats"]["faults"]["proven"] == answer["stats"]["faults"]["planned"] >= 2
+    assert answer["stats"]["faults"]["proven"] == answer["stats"]["faults"]["injected"] >= 2
     # etcd has no trace, so nothing may mention traces.
     assert set(answer["checkers"]) == CHECKS
     folder = tmp_path / "runs" / "latest"

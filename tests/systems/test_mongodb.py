@@ -8,11 +8,10 @@ import os
 import re
 import shlex
 import subprocess
-from functools import partial
 
 import pytest
 
-from tests.cli.commands import ROOT, RUNTIMES, command, environment, first_conclusive, need
+from tests.cli.commands import ROOT, RUNTIMES, command, environment, need
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
@@ -54,11 +53,8 @@ def run(arguments, mongodb, folder, seed=1, *, ordinary=False):
 @pytest.mark.parametrize("runtime", RUNTIMES)
 def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path):
     need(runtime)
-    # In most short runs, the faults overlap so much that MongoDB hardly ever has a primary.
-    more = ("--runtime", runtime, "--time-limit", "28", "--intensity", "calm")
-    arguments = [*documented("client.py"), *more]
-    with_seed = partial(run, arguments, mongodb, tmp_path, ordinary=runtime == "netns")
-    code, output = first_conclusive(with_seed, first=8)
+    arguments = [*documented("client.py"), "--runtime", runtime, "--time-limit", "20"]
+    code, output = run(arguments, mongodb, tmp_path, ordinary=runtime == "netns")
     assert code == 0, output
 
 
