@@ -153,11 +153,11 @@ class ReadAfterWrite:
 
 @dataclass(slots=True)
 class _Session:
-    """The client of a thread at one node, and its process. ``call`` is a call in the background."""
+    """The client of a thread at one node, and its process. It is ``busy`` during a call."""
 
     process: int
     client: Client | None = None
-    call: asyncio.Task[None] | None = None
+    busy: bool = False
 
 
 @dataclass(slots=True)
@@ -221,8 +221,7 @@ class Worker:
         is_avoided: Callable[[str], bool],
     ) -> None:
         def is_taken(node: str) -> bool:
-            last = self._sessions[node].call if node in self._sessions else None
-            return is_avoided(node) or (last is not None and not last.done())
+            return is_avoided(node) or (node in self._sessions and self._sessions[node].busy)
 
         used_s = 0.0  # the last slot, if a read of a changed key replaced its call
         while not stopped():
@@ -249,20 +248,32 @@ class Worker:
                 # These calls overlap, so each needs its own process.
                 if other := self.workload.next(self.thread):
                     extra_calls.create_task(self._once(self._new_process(), node, other))
-            if node not in self._sessions:
-                self._sessions[node] = _Session(self._new_process())
-            if node == self.node or call.f not in INDEPENDENT:
-                await self._call(node, call)
+            session = self._sessions.get(node)
+            if session is None or session.busy:
+                session = self._sessions[node] = _Session(self._new_process())
+            if self.route is None or call.f not in INDEPENDENT:
+                await self._call(session, node, call)
             else:
-                task = self._sessions[node].call = extra_calls.create_task(self._call(node, call))
-                await asyncio.wait([task], timeout=GUEST_S)
+                # At its own node, a thread has an old and a young call if the node does not answer.
+                # So calls are waiting whenever the node returns, even if the others just timed out.
+                wait_s = self.timeout_s / 2 if node == self.node else GUEST_S
+                session.busy = True
+                task = extra_calls.create_task(self._call(session, node, call))
+                await asyncio.wait([task], timeout=wait_s)
 
     def _new_process(self) -> int:
         self._processes += 1
         return self.thread + (self._processes - 1) * self.stride
 
-    async def _call(self, node: str, call: Call) -> None:
-        session = self._sessions[node]
+    async def _call(self, session: _Session, node: str, call: Call) -> None:
+        try:
+            await self._perform(session, node, call)
+        finally:
+            session.busy = False
+            if session is not self._sessions[node] and session.client is not None:
+                await session.client.close()
+
+    async def _perform(self, session: _Session, node: str, call: Call) -> None:
         if session.client is None:
             session.client = self.target.client(self.cluster, node, session.process)
         client = session.client

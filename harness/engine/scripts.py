@@ -36,18 +36,27 @@ def script_of(plan: Plan, history: History) -> Script:
 def _threads(plan: Plan, history: History) -> tuple[tuple[str, ...], dict[int, int]]:
     """The node of each thread of a script, and the thread of each operation by its index.
 
-    A thread of a script stays at its node. So the calls that a thread of the run made at another
-    node get a thread of their own.
+    A thread of a script stays at its node, and waits for its answers. A thread of a run on real
+    nodes does neither, so it may become several threads.
     """
-    clients = plan.clients
-    numbers = {pair: pair[0] for pair in enumerate(clients)}
-    threads = {}
+    clients, threads = [*plan.clients], dict[int, int]()
+    own = defaultdict(list, {pair: [pair[0]] for pair in enumerate(clients)})
+    free_ns: defaultdict[int, float] = defaultdict(float)
+    moves = plan.script is None and plan.runtime != "sim"
     for it in history.operations:
-        if not it.final:
-            thread, node = it.process % len(clients), (it.node or "").removesuffix(OR_PEER)
-            pair = thread, node if node in plan.nodes else clients[thread]
-            threads[it.index] = numbers.setdefault(pair, len(numbers))
-    return tuple(node for _, node in numbers), threads
+        if it.final:
+            continue
+        thread = it.process % len(plan.clients)
+        node = (it.node or "").removesuffix(OR_PEER)
+        if moves and node in plan.nodes:
+            some = own[thread, node]
+            thread = next((one for one in some if free_ns[one] <= it.start), len(clients))
+            if thread == len(clients):
+                clients.append(node)
+                some.append(thread)
+            free_ns[thread] = it.end or it.start + plan.spec.operation_timeout_s * 1e9
+        threads[it.index] = thread
+    return tuple(clients), threads
 
 
 @dataclass(frozen=True, slots=True)

@@ -96,6 +96,17 @@ def test_both_leaders_have_clients_during_a_partition():
     assert {it.process % THREADS for it in during if it.node == "n2"} == {*range(THREADS)}
 
 
+def test_a_silent_node_always_has_waiting_calls():
+    operations = [
+        it for it in load(lambda node, *_: None if node == "n2" else OK) if it.node == "n2"
+    ]
+    starts = sorted(it.start / SECOND for it in operations)
+    assert len(starts) == 8 and max(b - a for a, b in pairwise(starts)) < 2.7
+    plan = Plan(RunSpec(concurrency=THREADS), "netns", NODES, ())
+    script = script_of(plan, History(operations))
+    assert len({it.thread for it in script.calls}) == 4
+
+
 def test_reads_stay_at_a_follower_that_only_refuses_changes():
     operations = load(lambda node, call, _: OK if call.f == "read" else only_n2(node))
     assert all(it.node == home(it) for it in operations if it.call.f == "read")
