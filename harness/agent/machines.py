@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection
+import socket
+import struct
+from collections.abc import Collection, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from ipaddress import IPv6Interface
 from pathlib import Path
 
 from harness.agent import linux
+from harness.agent.netlink import Netlink
 
 Link = tuple[str, str]
 """A directed link: (from node, to node)."""
 
 CLIENTS = "clients"
 """The name that stands for all clients, as the source of a link."""
+
+# Constants of linux/netlink.h, linux/sock_diag.h and net/tcp_states.h.
+_SOCK_DIAG, _BY_FAMILY, _LISTEN = 4, 20, 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,16 +118,30 @@ def server_processes(machine: Machine) -> list[Process]:
 
 
 def listening_ports(machine: Machine | None = None) -> list[int]:
-    """The TCP ports on which processes listen in a node, or else in this namespace (proc(5)).
+    """The TCP ports on which processes listen in a node, or else in this namespace.
 
     IPv6 sockets are included, because servers in Go and Java accept IPv4 connections on them.
     """
-    tables = [Path("/proc/thread-self/net", name) for name in ("tcp", "tcp6")]
     with linux.in_netns(machine.netns if machine else None):
-        lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
+        try:
+            return sorted({*_listening_by_netlink()})
+        except OSError:  # the kernel has no sock_diag(7)
+            return sorted({*_listening_by_proc()})
+
+
+def _listening_by_netlink() -> Iterator[int]:
+    with closing(Netlink(_SOCK_DIAG)) as netlink:
+        for family in (socket.AF_INET, socket.AF_INET6):
+            request = struct.pack("=BBxxI48x", family, socket.IPPROTO_TCP, 1 << _LISTEN)
+            yield from (int.from_bytes(it[4:6], "big") for it in netlink.dump(_BY_FAMILY, request))
+
+
+def _listening_by_proc() -> Iterator[int]:
+    """This takes milliseconds, because the kernel searches the connections of all namespaces."""
+    tables = [Path("/proc/thread-self/net", name) for name in ("tcp", "tcp6")]
+    lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
     rows = (line.split() for line in lines)
-    listening = "0A"
-    return sorted({int(row[1].rpartition(":")[2], 16) for row in rows if row[3] == listening})
+    return (int(row[1].rpartition(":")[2], 16) for row in rows if int(row[3], 16) == _LISTEN)
 
 
 def ipv6_addresses(machine: Machine) -> list[IPv6Interface]:

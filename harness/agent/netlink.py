@@ -23,7 +23,8 @@ NESTED = 0x8000
 
 _HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
-_ERROR = 2
+_ERROR, _DONE = 2, 3
+_DUMP = 0x300
 _KIND_MASK = 0x3FFF
 _RECEIVE = 1 << 16
 
@@ -113,6 +114,23 @@ class Netlink:
                     if number:
                         raise OSError(-number, f"{action}: {os.strerror(-number)}")
                     return
+
+    def dump(self, kind: int, body: bytes) -> Iterator[bytes]:
+        """Requests a list, and yields the body of each of its messages.
+
+        Raises:
+            OSError: the kernel refused.
+        """
+        self._sequence += 1
+        self.socket.send(encode(Message(kind, REQUEST | _DUMP, self._sequence, body)))
+        while True:
+            for message in decode(self.socket.recv(_RECEIVE)):
+                if message.kind in (_ERROR, _DONE):
+                    (number,) = struct.unpack_from("=i", message.body)
+                    if number:
+                        raise OSError(-number, os.strerror(-number))
+                    return
+                yield message.body
 
     def close(self) -> None:
         """Closes the socket. Idempotent."""

@@ -1,9 +1,13 @@
-"""Tests removing the content of a node's home folder."""
+"""Tests what the agent does with the home folder and the ports of a node."""
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 
+import pytest
+
+from harness.agent import machines
 from harness.agent.machines import remove_content
 
 
@@ -25,3 +29,16 @@ def test_removes_everything_except_what_is_kept(tmp_path: Path) -> None:
     assert (outside / "precious").read_text() == "12345", "the target of a symbolic link must stay"
     assert remove_content(home) == 10
     assert not list(home.iterdir())
+
+
+@pytest.mark.parametrize("protocol", [machines._SOCK_DIAG, 31], ids=["netlink", "proc"])
+def test_only_listening_ports_are_found(protocol, monkeypatch):
+    """The kernel has no netlink protocol 31, so the agent must read /proc."""
+    monkeypatch.setattr(machines, "_SOCK_DIAG", protocol)
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as client,
+    ):
+        ports = machines.listening_ports()
+        assert server.getsockname()[1] in ports
+        assert client.getsockname()[1] not in ports
