@@ -11,7 +11,7 @@ import sys
 from functools import cache
 from importlib.metadata import EntryPoint
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from harness.checker.checks.registry import CHECKERS
 from harness.core.cluster import Runtime
@@ -134,14 +134,18 @@ def client(text: str) -> type | str:
     file, _, name = text.partition(":")
     if text in CLIENT_CLASSES or not file.endswith(".py") or " " in file:
         return CLIENT_CLASSES.get(text, text)
-    able = {it.__name__: it for it in _classes_in(file, "client") if has_operations(it)}
-    if name and name not in able:
+    classes = {it.__name__: it for it in _classes_in(file, "client")}
+    if name in classes:
+        return cast(type, classes[name])
+    # A client for harness.cluster() may have only methods of its own.
+    able = {known: it for known, it in classes.items() if has_operations(it)} or classes
+    if name:
         raise unknown("class", name, able)
-    if not name and len(able) != 1:
+    if len(able) != 1:
         several = f"The file has several clients. Name one: {file}:{next(iter(able), '')}"
         none = "The file has no client class. A client has methods such as read(key)."
         raise UsageError(f"client {file}: {several if able else none}")
-    made: type = able[name] if name else next(iter(able.values()))
+    made: type = next(iter(able.values()))
     return made
 
 

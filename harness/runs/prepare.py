@@ -43,6 +43,7 @@ from harness.nemesis.planner import Family, thinned
 from harness.runs import plugins
 from harness.runs.plugins import variant_of
 from harness.runs.requirements import (
+    Picked,
     check_functions,
     check_runtime,
     lacks,
@@ -63,13 +64,7 @@ def prepare(spec: RunSpec) -> PreparedRun:
         UsageError: an unknown name, or options that do not fit each other.
         EnvironmentFailure: the run is not possible on this machine, or with this target.
     """
-    spec = with_maelstrom(with_plugins(spec))
-    target = make_target(spec)
-    picked = pick_runtime(spec.runtime, target)
-    external = isinstance(target, ExternalContainers)
-    if external or "all" in spec.nemeses:
-        picked.require()
-    spec = replace(spec, target=target.name, **_nodes(spec, picked.runtime, target))
+    spec, target, picked = prepare_system(spec)
     spec = replace(spec, nemeses=nemeses_of(spec, picked.runtime, target))
     workload = make_workload(spec, target)
     nemeses = make_nemeses(spec.nemeses)
@@ -78,7 +73,7 @@ def prepare(spec: RunSpec) -> PreparedRun:
     check_functions(workload, target)
     check_runtime(picked.runtime, nemeses, target, spec.nemeses)
     notes = [f"runtime {picked.why}"]
-    if external:
+    if isinstance(target, ExternalContainers):
         why = picked.runtime.why_nodes if isinstance(picked.runtime, ExplainsNodes) else ""
         notes.append(
             f"nodes {' '.join(spec.names)}{why and ': '}{why} (choose others with --nodes)"
@@ -97,6 +92,20 @@ def prepare(spec: RunSpec) -> PreparedRun:
         adapts=spec.intensity != "brutal" and not isinstance(picked.runtime, OwnsEventLoop),
     )
     return PreparedRun(plan, picked.runtime, target, workload, nemeses)
+
+
+def prepare_system(spec: RunSpec) -> tuple[RunSpec, Target, Picked]:
+    """Creates the target and picks the runtime. The returned options name the target and its nodes.
+
+    Raises:
+        UsageError, EnvironmentFailure: as for :func:`prepare`.
+    """
+    spec = with_maelstrom(with_plugins(spec))
+    target = make_target(spec)
+    picked = pick_runtime(spec.runtime, target)
+    if isinstance(target, ExternalContainers) or "all" in spec.nemeses:
+        picked.require()
+    return replace(spec, target=target.name, **_nodes(spec, picked.runtime, target)), target, picked
 
 
 def prepare_again(plan: Plan) -> PreparedRun:

@@ -26,7 +26,13 @@ from harness.target.adapters.readiness import (
     no_common_leader,
     running_nodes,
 )
-from harness.target.adapters.user_client import MISTAKES, Instance, UserClient, functions_of
+from harness.target.adapters.user_client import (
+    MISTAKES,
+    Instance,
+    UserClient,
+    functions_of,
+    has_operations,
+)
 
 PROBES = {"read": None, "dequeue": None, "generate": None, "snapshot": ("x",), "acquire": 0}
 """Harmless calls that show whether a node serves, as pairs of function and argument.
@@ -88,7 +94,7 @@ class CustomTarget:
         (:mod:`~harness.target.adapters.program_client`).
 
         Raises:
-            UsageError: there is no client, or it has no operation.
+            UsageError: there is no client, or it has no operation for the workload.
         """
         self._client = options.client or self.caller
         self._server = options.server or self.command
@@ -101,7 +107,9 @@ class CustomTarget:
         """Whether it is still unknown if the client program can name the leader."""
         if isinstance(self._client, type):
             watch_libraries()
-            self.functions = functions_of(self._client)
+            # Without a workload, the client may have only methods of its own.
+            needed = options.workload or has_operations(self._client)
+            self.functions = functions_of(self._client) if needed else frozenset()
             self.gives_positions = hasattr(self._client, "position")
             if hasattr(self._client, "leader"):
                 self.statuses = self._statuses

@@ -20,6 +20,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from socket import gaierror
 from typing import Any
 
@@ -210,9 +211,9 @@ class Instance:
         position = getattr(self._object, "position", None)
         return None if position is None else int(position)
 
-    async def ask(self, name: str, *args: object) -> Any:
+    async def ask(self, name: str, /, *args: object, **kwargs: object) -> Any:
         """Calls a method by its name."""
-        return await self._run(getattr(self._object, name), *args)
+        return await self._run(partial(getattr(self._object, name), *args, **kwargs))
 
     async def _run(self, act: Callable[..., Any], *args: object) -> Any:
         if self._thread is None:
@@ -373,4 +374,6 @@ def _was_refused(error: BaseException | None) -> bool:
 
 def _is_async(kind: Callable[[Node], Any]) -> bool:
     names = [name for names in METHODS.values() for name in names]
+    if not any(hasattr(kind, name) for name in names):
+        names = dir(kind)
     return any(inspect.iscoroutinefunction(getattr(kind, name, None)) for name in names)
