@@ -12,11 +12,13 @@ import signal
 import threading
 import traceback
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
+from harness.core.alarm import Alarm
 from harness.core.clock import Timekeeper
 from harness.core.errors import HarnessError, UsageError
 from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
@@ -38,6 +40,8 @@ from harness.store.run import RunFolder, save_judgement
 
 KEEP = ("log.txt", "trace.jsonl")
 """Files of a node that are kept. The others are listed in files.txt and removed."""
+
+STOP_POLL_S = 0.1
 
 
 def run_once(
@@ -64,10 +68,15 @@ def run_quietly(
     out: Path,
     observer: Subscriber = lambda _event: None,
     checkers: Sequence[str] | None = None,
+    stop: threading.Event | None = None,
 ) -> RunRecord:
     """Makes a run and checks it, but writes no report.
 
-    If ``checkers`` is given, the run's other checks are left out.
+    If ``checkers`` is given, the run's other checks are left out. Another thread can set ``stop``
+    to end the run. A run that is ended by ``stop`` or by an :class:`Alarm` is stored unchecked.
+
+    Raises:
+        KeyboardInterrupt: ``stop`` was set.
     """
     plan = run.plan
     folder = RunFolder.create(out, plan.spec)
@@ -76,8 +85,11 @@ def run_quietly(
     planned = plan.checkers or run.workload.checkers
     try:
         observer(RunStarted(plan, folder.path))
-        conducted = _conduct(run, folder, observer)
-        tidy_homes(folder.nodes)
+        with Alarm() as alarm:
+            conducted = _conduct(run, folder, observer, alarm, stop)
+            tidy_homes(folder.nodes)
+        if stop is not None and stop.is_set():
+            raise KeyboardInterrupt
         names = [name for name in planned if checkers is None or name in checkers]
         record = _judge(names, folder, conducted, observer)
         save_judgement(folder.path, record.ending, record.results, record.digest)
@@ -86,7 +98,33 @@ def run_quietly(
     return record
 
 
-def _conduct(prepared: PreparedRun, folder: RunFolder, observer: Subscriber) -> Recording:
+def run_blocking(run: PreparedRun, out: Path) -> RunRecord:
+    """Like :func:`run_quietly`, but also works in a thread that already runs an event loop."""
+    if not _has_running_loop():
+        return run_quietly(run, out)
+    stop = threading.Event()
+    with ThreadPoolExecutor(1) as other:
+        try:
+            return other.submit(run_quietly, run, out, stop=stop).result()
+        finally:
+            stop.set()  # Ctrl-C and time limits interrupt only this thread.
+
+
+def _has_running_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _conduct(
+    prepared: PreparedRun,
+    folder: RunFolder,
+    observer: Subscriber,
+    alarm: Alarm,
+    stop: threading.Event | None,
+) -> Recording:
     """Runs the engine, and returns what it recorded."""
     done = Recording()
 
@@ -100,6 +138,16 @@ def _conduct(prepared: PreparedRun, folder: RunFolder, observer: Subscriber) -> 
             done.interrupted = True
             task.cancel()
 
+        def poll(stop: threading.Event) -> None:
+            # Other threads cannot wake the event loop of a simulation.
+            if stop.is_set():
+                interrupt()
+            else:
+                task.get_loop().call_later(STOP_POLL_S, poll, stop)
+
+        alarm.cancels_this_task()
+        if stop is not None:
+            poll(stop)
         for number in handled:
             asyncio.get_running_loop().add_signal_handler(number, interrupt)
         watch = _watch(prepared, folder)
