@@ -3,9 +3,9 @@
     @pytest.mark.nemesis("partition,kill", time_limit=30)
     def test_survives(cluster): ...
 
-The test fails unless the run passes. The system under test comes from ``harness.toml``, or from the
-fixture ``harness_options`` if the project overrides it. A test can also call ``cluster.run(…)``
-itself. ``seeds=20`` makes up to 20 runs and stops at the first one that fails.
+The test fails unless the run passes. The system under test comes from ``harness.toml`` and from the
+fixture ``harness_options``. ``seeds=20`` makes up to 20 runs and stops at the first one that fails.
+A test can also call ``cluster.run(…)`` itself, or inject its own faults after ``cluster.start()``.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:  # pytest loads this file in every project, so it must not import the harness
-    from harness.library import Result
+    from harness.library import ClusterContext, Result
 
 MARKER = "nemesis"
 
-_SYSTEMS = ("target", "compose", "containers", "server", "maelstrom")
+_NOT_FOR_ONE_RUN = ("seeds", "test_count", "swarm", "json")
 NO_SYSTEM = (
     "No system given. Add a harness.toml to the folder where pytest starts, or override the "
     "fixture harness_options. For the reference Raft pass target='raft'."
@@ -71,38 +71,64 @@ class Runs:
         self._options = options
         self.results: list[Result] = []
 
+    @property
+    def options(self) -> dict[str, Any]:
+        """The options of this test, as for :func:`harness.run`.
+
+        They come from ``harness.toml``, the fixture ``harness_options``, the marker and pytest's
+        command line. Later ones override earlier ones.
+        """
+        return _of_one_run(self._chosen({}))
+
+    def start(self, **options: Any) -> ClusterContext:
+        """Like :func:`harness.cluster`, with the options of this test."""
+        import harness
+
+        chosen = _of_one_run(self._chosen(options))
+        chosen.pop("out", None)
+        return harness.cluster(**chosen)
+
     def run(self, nemesis: str | None = None, *, seeds: int = 1, **options: Any) -> Result:
         """Makes a run, or up to ``seeds`` runs with successive seeds until one of them fails.
 
-        The options are those of :func:`harness.run`. They override the options in the test's
-        marker, which override those of the fixture ``harness_options``.
+        The options are those of :func:`harness.run`. They override those of the test's marker.
         """
         import harness
         from harness.core.errors import HarnessError
 
-        mark = _marked(self._item)
-        marked = mark.kwargs if mark else {}
-        given = {
-            name.removeprefix("harness_"): value
-            for name, value in vars(self._item.config.option).items()
-            if name.startswith("harness_") and value is not None
-        }
-        chosen = {**self._options, **marked, **options, **given}
-        seeds = max(seeds, *(int(chosen.pop(name, 1)) for name in ("seeds", "test_count")))
-        faults = nemesis or (mark.args[0] if mark and mark.args else None)
-        if faults is not None:
-            chosen["nemesis"] = faults
-        if not self._options and not any(chosen.get(name) for name in _SYSTEMS):
-            pytest.fail(NO_SYSTEM, pytrace=False)
+        chosen = self._chosen({**options, "nemesis": nemesis} if nemesis else options)
+        seeds = max(seeds, *(int(chosen.get(name, 1)) for name in ("seeds", "test_count")))
         for number in range(seeds):
             more = {"seed": chosen["seed"] + number} if "seed" in chosen else {}
             try:
-                result = harness.run(**{**chosen, **more})
+                result = harness.run(**_of_one_run(chosen | more))
             except HarnessError as error:
                 pytest.fail(str(error), pytrace=False)
             self.results.append(result)
             self._judge(result)
         return result
+
+    def _chosen(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        from harness.core.errors import UsageError
+        from harness.runs.config import SYSTEMS, with_file
+
+        try:
+            project = with_file(self._options)
+        except UsageError as error:
+            pytest.fail(str(error), pytrace=False)
+        mark = _marked(self._item)
+        marked = dict(mark.kwargs) if mark else {}
+        if mark and mark.args:
+            marked["nemesis"] = mark.args[0]
+        given = {
+            name.removeprefix("harness_"): value
+            for name, value in vars(self._item.config.option).items()
+            if name.startswith("harness_") and value is not None
+        }
+        chosen = {**project, **marked, **options, **given}
+        if not project and not any(chosen.get(name) for name in SYSTEMS):
+            pytest.fail(NO_SYSTEM, pytrace=False)
+        return chosen
 
     def _judge(self, result: Result) -> None:
         self._item.user_properties.append(("harness report", str(result.report)))
@@ -111,17 +137,21 @@ class Runs:
             pytest.fail(result.story, pytrace=False)
 
 
+def _of_one_run(options: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: it for name, it in options.items() if name not in _NOT_FOR_ONE_RUN}
+
+
 @pytest.fixture(scope="session")
 def harness_options() -> Mapping[str, Any]:
-    """The options of every run, as for :func:`harness.run`. Default: those of ``harness.toml``."""
-    from harness.runs.config import default_file, read_run
+    """The options of ``harness.toml``. Override this fixture to add other options to them."""
+    from harness.runs.config import with_file
 
-    return {name.replace("-", "_"): it for name, it in read_run(default_file()).items()}
+    return with_file({})
 
 
 @pytest.fixture
 def cluster(request: pytest.FixtureRequest, harness_options: Mapping[str, Any]) -> Runs:
-    """The fixture ``cluster``: an object that makes runs of the system under test."""
+    """The fixture ``cluster``: makes runs of the system under test, or starts its nodes."""
     return Runs(request.node, harness_options)
 
 

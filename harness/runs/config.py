@@ -14,7 +14,7 @@ from typing import Any
 
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
-from harness.runs.options import FIELDS, spec_from
+from harness.runs.options import FIELDS, spec_from, texts
 
 FILE = "harness.toml"
 """The default file. It is read if it is in the current directory."""
@@ -49,6 +49,12 @@ KEYS: Mapping[str, str] = {
 PATHS = ("target.compose", "client.file")
 """Keys whose values are paths relative to the folder of the file."""
 
+STARTS = ("compose", "containers", "server")
+"""Options that provide the nodes of a system."""
+
+SYSTEMS = (*STARTS, "target", "maelstrom")
+"""Options that name a system."""
+
 SUITE_LISTS = {
     "targets": "target.name",
     "workloads": "run.workload",
@@ -78,6 +84,35 @@ def read_run(path: Path | None) -> dict[str, Any]:
         return {}
     tables = {name: it for name, it in _tables(path).items() if name != "suite"}
     return dict(_options(_entries(tables), path))
+
+
+def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds the options of ``harness.toml`` to those of a test. Names have ``_`` instead of ``-``.
+
+    Raises:
+        UsageError: as for :func:`read_run`.
+    """
+    own = {name.replace("-", "_"): it for name, it in options.items()}
+    file = {name.replace("-", "_"): it for name, it in read_run(default_file()).items()}
+    given, described = _system(own), _system(file)
+    if not described and (file.get("runtime") == "sim" or file.get("bug")):
+        described = {"target": RunSpec().target}
+    if described and not given.items() <= described.items():
+        if own.get("client") or given.keys() & {"target", "maelstrom"}:
+            # The file's workload, nodes and runtime would not fit this other system.
+            return own
+        file = {name: it for name, it in file.items() if name not in (*STARTS, "upgrade")}
+    return file | own
+
+
+def _system(options: Mapping[str, Any]) -> dict[str, str]:
+    """The options that name a system, in a form that can be compared."""
+    found = {
+        name: ",".join(texts(options[name], joined=False)) for name in SYSTEMS if options.get(name)
+    }
+    if "compose" in found:
+        found["compose"] = str(Path(found["compose"]).resolve())
+    return found
 
 
 def read_suite(path: Path) -> dict[str, Any]:

@@ -12,6 +12,7 @@ import pytest
 import harness
 from harness.cli.new import KINDS
 from harness.core.errors import UsageError
+from harness.runs.config import with_file
 from tests.cli.commands import environment
 from tests.cli.commands import harness as command
 
@@ -90,3 +91,47 @@ def test_a_test_without_a_system_fails(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(PLUGIN)
     done = run_pytest(tmp_path)
     assert "3 failed" in done.stdout and "No system given" in done.stdout
+
+
+def test_harness_options_adds_to_the_file(tmp_path: Path) -> None:
+    (tmp_path / "harness.toml").write_text('[run]\nruntime = "sim"\nrate = 7\njson = true')
+    (tmp_path / "test_it.py").write_text(
+        "import pytest\n"
+        "@pytest.fixture\n"
+        "def harness_options():\n"
+        "    return {'time_limit': 2, 'rate': 50}\n"
+        "def test_quiet(cluster):\n"
+        "    assert '--runtime sim' in cluster.run('none').command\n"
+        "    assert cluster.options == {'runtime': 'sim', 'rate': 50, 'time_limit': 2, 'seed': 3}\n"
+    )
+    done = run_pytest(tmp_path, "--harness-seed", "3")
+    assert "1 passed" in done.stdout, done.stdout
+
+
+SHOP = '[target]\ncompose = "c.yml"\n[client]\nfile = "shop.py"\n[run]\ntime-limit = 5'
+OF_SHOP = {"compose": "c.yml", "client": "shop.py", "time_limit": 5}
+
+
+@pytest.mark.parametrize(
+    ("file", "own", "added"),
+    [
+        (SHOP, {"rate": 1}, OF_SHOP),
+        (SHOP, {"compose": Path("x/../c.yml"), "client": int}, {"time_limit": 5}),
+        (SHOP, {"server": "shop"}, {"client": "shop.py", "time_limit": 5}),
+        (SHOP, {"server": "shop", "client": "other.py"}, {}),
+        (SHOP, {"compose": "other.yml", "client": "other.py"}, {}),
+        (SHOP, {"target": "raft"}, {}),
+        ("[run]\nrate = 1", {"server": "shop", "client": "shop.py"}, {"rate": 1}),
+        ('[run]\nruntime = "sim"', {"server": "shop", "client": "shop.py"}, {}),
+        ('[run]\nruntime = "sim"', {"target": "raft"}, {"runtime": "sim"}),
+    ],
+)
+def test_the_file_adds_only_options_that_fit_the_system(file, own, added, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "harness.toml").write_text(file)
+    assert with_file(own) == added | own
+
+
+def test_a_cluster_needs_real_nodes() -> None:
+    with pytest.raises(UsageError, match="needs real nodes"), harness.cluster(runtime="sim"):
+        pass

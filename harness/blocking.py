@@ -1,0 +1,120 @@
+"""A cluster for tests without ``async``. It runs in an event loop in another thread."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from harness.core.errors import UsageError
+from harness.core.plan import RunSpec
+from harness.manual import Client, Cluster, started
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(
+    method: Callable[Concatenate[Cluster, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[BlockingCluster, P], T]:
+    @wraps(method)
+    def call(self: BlockingCluster, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        work = method(self._cluster, *args, **kwargs)
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+    return call
+
+
+class BlockingCluster:
+    """Has the methods of :class:`~harness.manual.Cluster`. Each returns when its work is done."""
+
+    def __init__(self, cluster: Cluster, loop: asyncio.AbstractEventLoop) -> None:
+        self.nodes, self.node, self.address = cluster.nodes, cluster.node, cluster.address
+        self._cluster = cluster
+        self._loop = loop
+
+    partition = _blocking(Cluster.partition)
+    isolate = _blocking(Cluster.isolate)
+    heal = _blocking(Cluster.heal)
+    kill = _blocking(Cluster.kill)
+    start = _blocking(Cluster.start)
+    pause = _blocking(Cluster.pause)
+    resume = _blocking(Cluster.resume)
+    leader = _blocking(Cluster.leader)
+    wait_for_leader = _blocking(Cluster.wait_for_leader)
+
+    def retry(self, method: Method, /, *args: Any, **kwargs: Any) -> Any:
+        """Calls a method of a client until it raises no exception, and returns its result."""
+        if not isinstance(method, Method):
+            raise UsageError("retry() takes a method of a client: retry(client.read, 'k').")
+        return _blocking(Cluster.retry)(self, method.coroutine_function, *args, **kwargs)
+
+    def client(self, name: str) -> BlockingClient:
+        """Returns a new client of one node. It is closed when the cluster is closed."""
+        return BlockingClient(self._cluster.client(name), self._loop)
+
+
+class BlockingClient:
+    """A client with the methods of the user's class."""
+
+    def __init__(self, client: Client, loop: asyncio.AbstractEventLoop) -> None:
+        self._client = client
+        self._loop = loop
+
+    def __getattr__(self, name: str) -> Method:
+        return Method(getattr(self._client, name), self._loop)
+
+
+class Method:
+    """A method of a client. A call waits for the answer."""
+
+    def __init__(
+        self, method: Callable[..., Awaitable[Any]], loop: asyncio.AbstractEventLoop
+    ) -> None:
+        self.coroutine_function = method
+        self._loop = loop
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self.submit(*args, **kwargs).result()
+
+    def submit(self, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Begins the call, and returns without waiting for its answer."""
+
+        async def call() -> Any:
+            return await self.coroutine_function(*args, **kwargs)
+
+        return asyncio.run_coroutine_threadsafe(call(), self._loop)
+
+
+@contextmanager
+def started_in_thread(spec: RunSpec) -> Iterator[BlockingCluster]:
+    """Starts a cluster, and removes it when the context ends."""
+    ready: Future[BlockingCluster] = Future()
+    stop: Future[None] = Future()
+
+    async def serve() -> None:
+        async with started(spec) as cluster:
+            ready.set_result(BlockingCluster(cluster, asyncio.get_running_loop()))
+            await asyncio.wrap_future(stop)
+
+    async def until_stop() -> None:
+        serving = asyncio.create_task(serve())
+        await asyncio.wait([serving, asyncio.wrap_future(stop)], return_when=FIRST_COMPLETED)
+        if not ready.done():
+            serving.cancel()
+        with suppress(asyncio.CancelledError):
+            await serving
+
+    with ThreadPoolExecutor(1, "cluster") as thread:
+        ended = thread.submit(asyncio.run, until_stop())
+        try:
+            first: list[Future[Any]] = [ready, ended]
+            wait(first, return_when=FIRST_COMPLETED)
+            if ready.done():
+                yield ready.result()
+        finally:
+            stop.set_result(None)
+            ended.result()  # raises if the cluster did not start, or could not be removed
