@@ -30,7 +30,7 @@ class Result:
         results: the result of each check.
         faults: each fault, and whether it took effect.
         ending: how the run ended: outcome, exit code, and one sentence.
-        story: a readable description of the run. For a short run, it lists every step.
+        story: a readable description of the run. For a property test, it lists the steps.
         digest: a hash of all recorded data. In simulation, equal inputs give an equal digest.
         folder: the folder of the run, if it was kept.
         command: the command that repeats the run.
@@ -48,6 +48,9 @@ class Result:
     folder: Path | None = None
     command: str = ""
     model: str | None = None
+
+    def __repr__(self) -> str:
+        return f"<Result: {self.ending.sentence}>"
 
     def graph(self, key: Value = None, level: str = LINEARIZABLE) -> nx.DiGraph[int]:
         """Returns a graph that shows in which order a key must have had its values.
@@ -105,6 +108,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
     report = reports.build(record) if kept or not scripted else None
     if kept and report:
         reports.write(report, record.folder)
+    story = steps.story(record, kept=kept) if report is None or scripted else final.lines(report)
     return Result(
         verdict=worst(item.verdict for item in record.results),
         anomalies=tuple(it for item in record.results for it in item.anomalies),
@@ -112,7 +116,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
         results=record.results,
         faults=record.faults,
         ending=how,
-        story="\n".join(steps.lines(record) if report is None or scripted else final.lines(report)),
+        story="\n".join(story),
         digest=record.digest,
         folder=record.folder if kept else None,
         model=record.model,

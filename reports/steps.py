@@ -2,14 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from harness.core.faults import FaultRecord
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import History, Operation, Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import show
-from harness.core.verdict import Verdict
-from harness.reports.words import clean, columns, counted, instant, main_sentence, shorten
+from harness.core.verdict import ExitCode, Verdict
+from harness.reports.words import (
+    clean,
+    columns,
+    counted,
+    folder_command,
+    instant,
+    main_sentence,
+    path_words,
+    shorten,
+)
+
+MOST_CALLS = 12
+"""If more calls affect the keys of a violation, a story shows only those that prove it."""
+
+MOST_CALLS_WITHOUT_PROOF = 100
+"""If a run has more calls, and no call proves a violation, a story shows only the faults."""
 
 
 def lines(record: RunRecord) -> tuple[str, ...]:
@@ -30,6 +47,58 @@ def lines(record: RunRecord) -> tuple[str, ...]:
     return (*options, *columns(rows, right=2), *found)
 
 
+def story(record: RunRecord, *, kept: bool) -> tuple[str, ...]:
+    """Like :func:`lines`, but without the calls that are not needed to understand a violation.
+
+    If the run's folder is ``kept``, the story ends with its report and the command that repeats it.
+    """
+    shown = _relevant(record)
+    found = [*lines(replace(record, history=History(shown)))]
+    if hidden := len(record.history.operations) - len(shown):
+        found.append(f"Not shown: {counted(hidden, 'other call')}.")
+    if record.ending.exit_code not in (ExitCode.VALID, ExitCode.VIOLATION):
+        found.append(clean(record.ending.sentence))
+    if kept:
+        found.append(f"report  {clean(path_words(record.folder / 'report.html'))}")
+        found.append(f"again   {folder_command('replay', record.folder)}")
+    return tuple(found)
+
+
+def proof_of(record: RunRecord) -> tuple[int, ...]:
+    """The indices of the operations that prove the first violation that names any."""
+    found = (it.operations for result in record.results for it in result.anomalies)
+    return next(filter(None, found), ())
+
+
+def _relevant(record: RunRecord) -> list[Operation]:
+    """The operations that prove the first violation, and the others that affect their keys.
+
+    The others are left out if there are too many.
+    """
+    operations, proof = record.history.operations, proof_of(record)
+    if not proof:
+        return [*operations] if len(operations) <= MOST_CALLS_WITHOUT_PROOF else []
+    keys = {it.call.key for it in operations if it.index in proof}
+    answers = {(it.call, it.result) for it in operations if it.index in proof}
+    shown = [
+        it
+        for it in operations
+        if it.index in proof
+        or (
+            it.call.key in keys
+            and it.outcome is not Outcome.FAIL
+            and not (it.final and (it.call, it.result) in answers)
+        )
+    ]
+    return shown if len(shown) <= MOST_CALLS else [it for it in shown if it.index in proof]
+
+
+def _in_violation(record: RunRecord) -> set[int]:
+    return {
+        index for result in record.results for it in result.anomalies for index in it.operations
+    }
+
+
 def _options(plan: Plan) -> str:
     spec = plan.spec
     bugs = f" with the seeded bug {', '.join(spec.bugs)}" if spec.bugs else ""
@@ -47,10 +116,7 @@ def _operation(item: Operation, record: RunRecord) -> tuple[str, str, str]:
     elif plan is not None:
         client = f"client {item.process % max(1, len(plan.clients))}{at}"
     key = "" if item.call.key is None else f" on {show(item.call.key)}"
-    in_violation = {
-        index for result in record.results for it in result.anomalies for index in it.operations
-    }
-    cross = "  ✕" if item.index in in_violation else ""
+    cross = "  ✕" if item.index in _in_violation(record) else ""
     return instant(item.start), clean(client), shorten(f"{item.words()}{key}{_end(item)}") + cross
 
 

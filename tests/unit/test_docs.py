@@ -20,6 +20,7 @@ from mkdocs.config import load_config
 from harness.cli import cli
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.histories.jsonl import Header, HistoryWriter
+from harness.hypothesis import SIMULATION
 
 ROOT = Path(__file__).parents[2]
 PAGES = {path.name: path for path in (ROOT / "README.md", *(ROOT / "docs").glob("*.md"))}
@@ -58,24 +59,20 @@ def test_the_example_of_a_custom_model_works(capsys: pytest.CaptureFixture[str])
     assert len([line for line in definition.splitlines() if line.strip()]) < 25
 
 
-def test_the_hypothesis_example_finds_a_violation() -> None:
+def test_the_hypothesis_example_finds_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     """The example in the docs must fail.
 
     Whether such a failure shrinks is tested in tests/sim/test_hypothesis.py.
     """
     (python,) = [block for block in blocks("python.md") if "simulate(" in block]
     assert len([line for line in python.splitlines() if line.strip()]) <= 10
-    before = settings.get_current_profile_name()
-    settings.register_profile("readme", database=None, phases=(Phase.generate,))
-    settings.load_profile("readme")
-    try:
-        made: dict[str, Any] = {}
-        exec(compile(python, "docs", "exec"), made)
-        test = seed(1)(made["test_what_was_acknowledged_stays"])
-        with pytest.raises(AssertionError, match=r"majority-commit: n. acknowledged entry"):
-            test()
-    finally:
-        settings.load_profile(before)
+    quick = settings(SIMULATION, database=None, phases=(Phase.generate,))
+    monkeypatch.setattr("harness.hypothesis.SIMULATION", quick)
+    made: dict[str, Any] = {}
+    exec(compile(python, "docs", "exec"), made)
+    test = seed(1)(made["test_what_was_acknowledged_stays"])
+    with pytest.raises(AssertionError, match=r"majority-commit: n. acknowledged entry"):
+        test()
 
 
 def test_the_examples_of_clients_show_the_tested_commands_and_code() -> None:

@@ -67,8 +67,8 @@ def test_docker_is_imported_in_one_file() -> None:
     assert len(importers("docker")) <= 1, importers("docker")
 
 
-def test_hypothesis_is_imported_in_one_file() -> None:
-    assert importers("hypothesis") == [Path("harness/hypothesis.py")]
+def test_hypothesis_is_imported_in_one_package() -> None:
+    assert {it.parent for it in importers("hypothesis")} == {Path("harness/hypothesis")}
 
 
 def test_every_package_is_listed_for_the_wheel() -> None:

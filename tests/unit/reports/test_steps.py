@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from harness.core.faults import FaultRecord, Proof
@@ -9,7 +10,7 @@ from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outco
 from harness.core.plan import Plan, RunSpec, Script, node_names
 from harness.core.run import Ending, RunRecord
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
-from harness.reports.steps import lines
+from harness.reports.steps import lines, story
 
 MS = 1_000_000
 CALL = Call("write", "k1", 3)
@@ -56,3 +57,23 @@ def test_steps() -> None:
 
 def test_external_text_cannot_control_the_terminal() -> None:
     assert all(line.isprintable() for line in lines(record("\x1b[31m\r")))
+
+
+def test_a_story_leaves_out_refusals_and_other_keys() -> None:
+    other = Operation(8, 3, Call("write", "k2", 9), Outcome.OK, 95 * MS, 96 * MS)
+    run = record()
+    shown = story(replace(run, history=History([*run.history.operations, other])), kept=True)
+    text = "\n".join(shown)
+    assert "k2" not in text and "refused" not in text and "unknown (timed out)" in text
+    assert shown[-3:] == (
+        "Not shown: 2 other calls.",
+        "report  runs/x/report.html",
+        "again   harness replay runs/x",
+    )
+
+
+def test_a_story_with_many_calls_shows_only_the_proof() -> None:
+    run = record()
+    many = [Operation(10 + it, 3, CALL, Outcome.OK, MS, 2 * MS) for it in range(20)]
+    shown = story(replace(run, history=History([*run.history.operations, *many])), kept=False)
+    assert [line.endswith("✕") for line in shown if " on k1" in line] == [True, True]

@@ -1,0 +1,177 @@
+"""Runs an example on real nodes, in a way that suits Hypothesis.
+
+Hypothesis expects fast tests that repeat exactly. A run on real nodes takes seconds, and may end
+differently each time. So the harness does the shrinking, and no example is run twice.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any, TypeAlias
+
+from hypothesis import HealthCheck, Phase, currently_in_test_context, note, reject, settings
+from hypothesis.control import current_build_context
+
+from harness.core.errors import UsageError
+from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode
+from harness.hypothesis.calls import require_checks
+from harness.hypothesis.scenario import Scenario, plan_of
+from harness.hypothesis.shrinking import Shrinker
+from harness.result import Result, result_of
+from harness.runs.config import SYSTEMS
+from harness.runs.execute import run_blocking
+from harness.runs.options import spec_from
+from harness.runs.prepare import prepare, prepare_again
+from harness.runs.shrink import first_violation
+
+Check: TypeAlias = Callable[[Result], object]
+
+REAL_NODES = settings(
+    max_examples=10,
+    deadline=None,
+    phases=(Phase.explicit, Phase.reuse, Phase.generate),
+    # Every example starts its own cluster, so examples can share the fixture ``cluster``.
+    suppress_health_check=(HealthCheck.too_slow, HealthCheck.function_scoped_fixture),
+)
+"""Settings for :func:`execute`."""
+
+MOST_INCONCLUSIVE = 3
+"""This number of inconclusive examples in a row is not skipped, because the test tests nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Example:
+    """The result of an example. ``inconclusive`` refers to its run before shrinking."""
+
+    result: Result
+    inconclusive: bool = False
+
+
+@dataclass(slots=True)
+class _Memory:
+    """What the latest examples have shown.
+
+    Attributes:
+        outcomes: the result or the exception of each run of ``scenario``, by its options.
+        inconclusive: the number of inconclusive runs since the last other run.
+    """
+
+    scenario: Scenario | None = None
+    outcomes: dict[str, _Example | BaseException] = field(default_factory=dict)
+    inconclusive: int = 0
+
+
+_memory = _Memory()
+
+
+def execute(
+    scenario: Scenario,
+    *,
+    check: Check | None = None,
+    shrink_s: float = 120.0,
+    out: str | Path = "runs",
+    **options: Any,
+) -> Result:
+    """Runs a scenario on real nodes. After a violation, returns the smallest run that had it.
+
+    In a Hypothesis test, the story is printed if the example fails. An inconclusive example is
+    skipped, unless the two examples before it were inconclusive, too.
+
+    Args:
+        check: a function with assertions about a result. If one fails, the scenario is shrunk as
+            after a violation, and the ``AssertionError`` of the smallest run is raised.
+        shrink_s: how long to search for a smaller run, in seconds.
+        options: as for :func:`harness.run`. The scenario decides the workload, faults and calls.
+
+    Raises:
+        UsageError: an option is wrong, or the test lacks the settings :data:`REAL_NODES`.
+        EnvironmentFailure: the system did not start, or this machine lacks something.
+    """
+    run = partial(_run, scenario, check, shrink_s, Path(out), options)
+    if currently_in_test_context():
+        result = _as_example(scenario, repr((out, options)), run)
+        note(result.story)
+    else:
+        result = run().result
+    if check is not None and result.ending.exit_code is not ExitCode.VIOLATION:
+        check(result)
+    return result
+
+
+def _as_example(scenario: Scenario, key: str, run: Callable[[], _Example]) -> Result:
+    """Makes the run of an example, unless Hypothesis only repeats the example."""
+    if Phase.shrink in settings().phases or settings().deadline is not None:
+        raise UsageError("Runs on real nodes need other settings. Add @settings(REAL_NODES).")
+    if scenario != _memory.scenario:
+        _memory.scenario, _memory.outcomes = scenario, {}
+    # Hypothesis repeats a failed example to print it, and reports a flaky test if it then passes.
+    final = current_build_context().is_final
+    outcome = _memory.outcomes.pop(key, None)
+    if outcome is None or not final:
+        try:
+            outcome = run()
+        except BaseException as error:  # Hypothesis also repeats an example after a time limit.
+            outcome = error
+    if not final:
+        _memory.outcomes[key] = outcome
+    if isinstance(outcome, BaseException):
+        raise outcome
+    _memory.inconclusive = _memory.inconclusive + 1 if outcome.inconclusive and not final else 0
+    if 0 < _memory.inconclusive < MOST_INCONCLUSIVE:
+        reject()
+    return outcome.result
+
+
+def _run(
+    scenario: Scenario, check: Check | None, shrink_s: float, out: Path, options: dict[str, Any]
+) -> _Example:
+    if not any(options.get(name) for name in SYSTEMS):
+        raise UsageError(
+            "No system given. Pass the options of harness.run(), or **cluster.options in pytest."
+        )
+    given = {"seed": secrets.randbelow(10**7), **options}
+    system = prepare(spec_from(given | {"workload": scenario.workload, "nemesis": "none"}))
+    plan = plan_of(scenario, system)
+    assert plan.script is not None
+    require_checks(plan.script, scenario.workload, system.workload.model)
+    record = run_blocking(prepare_again(plan), out)
+    result = result_of(record, kept=True)
+    if record.ending.exit_code is ExitCode.USAGE:
+        raise UsageError(record.ending.sentence)
+    violation = first_violation(record)
+
+    def has_failed(other: RunRecord) -> bool:
+        if violation is not None:
+            return first_violation(other, violation.checker) is not None
+        return check is not None and _fails_check(other, check)
+
+    inconclusive = not result.passed and record.ending.exit_code is not ExitCode.VIOLATION
+    if inconclusive or not has_failed(record):
+        return _Example(result, inconclusive)
+    shrinker = Shrinker(system, record, has_failed, out)
+    try:
+        shrinker.search(scenario, shrink_s)
+    except BaseException as error:
+        story = result_of(shrinker.smallest, kept=True).story
+        error.add_note(f"This interrupted the shrinking of a failure:\n{story}")
+        raise
+    return _Example(
+        result if shrinker.smallest is record else result_of(shrinker.smallest, kept=True)
+    )
+
+
+def _fails_check(record: RunRecord, check: Check) -> bool:
+    # A smaller run may lack the calls or faults that the function expects. Its error is then not
+    # the failure that is being shrunk.
+    with suppress(Exception):
+        try:
+            check(result_of(record, kept=False))
+        except AssertionError:
+            return True
+    return False

@@ -1,0 +1,170 @@
+"""A strategy for the faults of simulated runs.
+
+To shrink, Hypothesis deletes some neighbouring choices at a time, or makes them smaller. So a fault
+consists of few choices, and no choice changes the meaning of another.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from hypothesis import strategies as st
+
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.faults import FaultStep
+from harness.core.plan import RunSpec, node_names
+from harness.core.protocols import Nemesis
+from harness.core.rng import derive
+from harness.core.units import MILLISECOND, SECOND
+from harness.hypothesis.summary import Summarized
+from harness.reports.words import counted
+from harness.runs import plugins
+from harness.runs.prepare import make_nemeses, nemeses_of
+from harness.runs.system import make_target
+
+RUNTIME = "sim"
+
+PLANNED_NS = 10 * SECOND
+"""Nemeses plan each fault as if clients sent requests for this time.
+
+This time only has to be long enough for every kind of fault. Hypothesis chooses when a fault begins
+and ends.
+"""
+
+SLOT_NS = 50 * MILLISECOND
+"""Faults begin and end at multiples of this time.
+
+Calls start shortly after such a multiple. This way, many calls and faults overlap.
+"""
+
+VARIATIONS = 20
+"""How many variations of each kind of fault Hypothesis can choose from.
+
+They differ, for example, in the nodes that are hit or in the length of a delay.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule(Summarized):
+    """The cluster size and the faults of a simulated run.
+
+    ``seed`` decides everything that is random in the simulation: latencies, elections, and what a
+    disk keeps after a power loss.
+    """
+
+    nodes: int
+    steps: tuple[FaultStep, ...] = ()
+    seed: int = 0
+
+    def __repr__(self) -> str:
+        return f"<{counted(len(self.steps), 'fault')} on {counted(self.nodes, 'node')}>"
+
+
+def schedules(
+    faults: Sequence[str] = ("all",),
+    *,
+    nodes: tuple[int, int] = (2, 5),
+    most: int = 4,
+    within_s: float = 3.0,
+    longest_s: float = 1.5,
+) -> st.SearchStrategy[Schedule]:
+    """A strategy for clusters and their faults.
+
+    It shrinks to fewer nodes and faults, to shorter and earlier faults, and to the kinds of faults
+    that were named first.
+
+    Args:
+        faults: names such as ``kill`` or ``kill:leader``, or ``all`` (``harness list nemeses``).
+        nodes: the smallest and the largest number of nodes.
+        most: the largest number of faults.
+        within_s: the last moment at which a fault may begin, in seconds after the load began.
+        longest_s: the longest duration of a fault, in seconds.
+
+    Raises:
+        UsageError: a name is unknown, or the numbers allow no fault.
+        EnvironmentFailure: a fault is not possible in simulation.
+    """
+    least, greatest = nodes
+    if not 1 <= least <= greatest:
+        raise UsageError(f"nodes should be (least, greatest), at least 1, but is {nodes}")
+    if within_s < 0 or longest_s * SECOND < SLOT_NS:
+        raise UsageError(f"within_s should be 0 or more, longest_s {SLOT_NS / SECOND} or more")
+    spec = RunSpec(nemeses=tuple(faults), runtime=RUNTIME, nodes=greatest)
+    runtime = plugins.runtime(RUNTIME)
+    named = nemeses_of(spec, runtime, make_target(spec))
+    kinds = tuple(item for name in named for item in kinds_of(name))
+    for kind in kinds:
+        if lacks := runtime.lacks(kind.nemesis.capability):
+            raise EnvironmentFailure(f"nemesis {kind.family} cannot work here: {lacks}")
+    possible = {
+        count: tuple(kind for kind in kinds if kind.planned(node_names(count), 0))
+        for count in range(least, greatest + 1)
+    }
+    for name in named:
+        if not any(kind.family == plugins.variant_of(name)[0] for kind in possible[greatest]):
+            raise UsageError(f"{name} is not possible with {greatest} nodes")
+    longest = max(map(len, possible.values()))
+    fault = st.tuples(
+        st.integers(0, round(within_s * SECOND) // SLOT_NS),
+        st.integers(1, round(longest_s * SECOND) // SLOT_NS),
+        st.integers(0, max(0, longest - 1)),
+        st.integers(0, VARIATIONS - 1),
+    )
+    return st.builds(
+        partial(_scheduled, possible),
+        st.sampled_from(sorted(possible)),
+        st.lists(fault, max_size=most if longest else 0),
+        st.integers(0, 9999),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """A kind of fault: a nemesis and one of its variants."""
+
+    family: str
+    nemesis: Nemesis
+    variant: str
+
+    def planned(self, nodes: tuple[str, ...], drawing: int) -> FaultStep | None:
+        """Plans one fault. ``drawing`` selects one of its variations.
+
+        Returns None if the fault is not possible with this number of nodes.
+        """
+        rng = derive(drawing, f"nemesis/{self.family}")
+        try:
+            steps = self.nemesis.plan(rng, nodes, PLANNED_NS, self.variant)
+        except UsageError:
+            return None
+        return steps[0] if steps else None
+
+
+def kinds_of(name: str) -> tuple[Kind, ...]:
+    """The kinds of faults that a name such as ``kill`` or ``kill:leader`` stands for."""
+    family, variant = plugins.variant_of(name)
+    nemesis = make_nemeses((name,))[family]
+    usual = (it for it in nemesis.variants if not nemesis.variants[it].by_name)
+    return tuple(Kind(family, nemesis, it) for it in ((variant,) if variant else usual))
+
+
+def _scheduled(
+    possible: Mapping[int, tuple[Kind, ...]],
+    nodes: int,
+    drawn: list[tuple[int, int, int, int]],
+    seed: int,
+) -> Schedule:
+    numbers: Counter[str] = Counter()
+    found = []
+    for at, duration, place, drawing in sorted(drawn):
+        kinds = possible[nodes]
+        step = kinds[place % len(kinds)].planned(node_names(nodes), drawing) if kinds else None
+        if step is None:
+            continue
+        letters = step.id.rstrip("0123456789")
+        numbers[letters] += 1
+        name = f"{letters}{numbers[letters]}"
+        found.append(FaultStep(name, at * SLOT_NS, duration * SLOT_NS, step.fault))
+    return Schedule(nodes, tuple(found), seed)
