@@ -27,7 +27,7 @@ LATE_MS = 9
 FUNCTIONS = {
     "register": ("read", "write", "cas"),
     "set": ("read", "add"),
-    "counter": ("read", "increment", "dequeue", "generate"),
+    "counter": ("read", "increment"),
     "append": ("read", "append"),
     "cas-register": ("read", "cas"),
     "queue": ("dequeue", "enqueue"),
@@ -36,7 +36,7 @@ FUNCTIONS = {
 }
 """The functions that the strategies call for a workload, the simplest first."""
 
-NOT_READ = frozenset({"dequeue", "generate", "acquire", "release", "open", "transfer", "snapshot"})
+NOT_READ = frozenset({"dequeue", "acquire", "release", "open", "transfer", "snapshot"})
 """Functions whose keys have no value that a final read could return."""
 
 
@@ -152,7 +152,7 @@ def filled_in(draft: Draft, given: list[int]) -> Call:
 
     ``given`` has the values that earlier calls wrote to the key, in order.
     """
-    if draft.f in ("read", "increment"):
+    if draft.f in ("read", "increment", "dequeue", "generate"):
         return Call(draft.f, draft.key, draft.value)
     expected = given[-1 - draft.back] if draft.back < len(given) else None
     given.append(len(given) + 1)
@@ -189,4 +189,5 @@ def final_calls(calls: Iterable[Call], nodes: Sequence[str]) -> Iterator[tuple[s
             for node in islice(cycle(nodes), made["enqueue"] + 1):
                 yield node, Call("dequeue", key)
         elif made.keys() - NOT_READ:
-            yield from ((node, Call("read", key)) for node in nodes)
+            f = "generate" if made["generate"] else "read"
+            yield from ((node, Call(f, key)) for node in nodes)

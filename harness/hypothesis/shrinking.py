@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeAlias
@@ -67,16 +68,19 @@ def _guesses(scenario: Scenario, suspects: tuple[Round, ...]) -> Iterator[Scenar
     """Parts of the scenario that are likely to cause the violation, the smallest first."""
     if not suspects:
         return
-    middle = suspects[len(suspects) // 2]
-
-    def distance(fault: Fault) -> int:
-        return max(0, fault.at_ns - middle.at_ns, middle.at_ns - fault.at_ns - fault.duration_ns)
-
-    nearest = tuple(sorted(scenario.faults, key=distance)[:1])
+    # A fault can last longer than planned. A round in this extra time would not fail reliably.
+    during = [it for it in suspects if any(not _distance(it, fault) for fault in scenario.faults)]
+    likely = during or suspects
+    middle = likely[len(likely) // 2]
+    nearest = tuple(sorted(scenario.faults, key=partial(_distance, middle))[:1])
     if len(suspects) > 2:  # probably several examples of one loss
         yield replace(scenario, faults=nearest, rounds=(middle,))
     yield replace(scenario, faults=nearest, rounds=suspects)
     yield replace(scenario, rounds=suspects)
+
+
+def _distance(calls: Round, fault: Fault) -> int:
+    return max(0, fault.at_ns - calls.at_ns, calls.at_ns - fault.at_ns - fault.duration_ns)
 
 
 class Shrinker:

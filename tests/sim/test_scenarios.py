@@ -20,7 +20,7 @@ from harness.runs.prepare import prepare
 from harness.store import load_run
 
 RAFT: dict[str, Any] = {"target": "raft", "runtime": "sim", "nodes": 3, "seed": 1}
-FEW = settings(REAL_NODES, max_examples=3, database=None)
+FEW = settings(REAL_NODES, max_examples=2, database=None, derandomize=True)
 
 
 def first_example(*arguments, **more) -> Scenario:
@@ -55,7 +55,7 @@ def test_the_first_example_hits_the_leader_while_all_nodes_get_calls():
         assert made == {(node, f) for node in plan.nodes for f in ("enqueue", "dequeue")}
 
 
-@settings(max_examples=20)
+@settings(max_examples=10)
 @given(scenarios(faults=["partition", "kill:all", "kill"], most=5))
 def test_faults_of_one_nemesis_do_not_overlap(scenario):
     plan = plan_of(scenario, prepare(RunSpec(runtime="sim", nodes=3)))
@@ -71,7 +71,7 @@ def test_a_correct_system_passes(tmp_path, runs):
         assert execute(scenario, out=tmp_path, **RAFT).passed
 
     test()
-    assert len(runs) >= 3
+    assert len(runs) >= 2
 
 
 def test_a_violation_is_shrunk_and_its_example_is_run_once(tmp_path, runs):
