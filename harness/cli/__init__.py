@@ -43,6 +43,7 @@ COMMANDS = {
     "serve": "Show all runs and reports on a web page.",
     "replay": "Repeat a stored run.",
     "shrink": "Find the smallest run that still fails in the same way.",
+    "bisect": "Find the first commit that has the violation of a run.",
     "zoo": "Score the harness on seeded bugs of the reference Raft.",
     "new": "Write an example of a client or a plug-in.",
     "list": "List systems, workloads, faults, models, checks and runs.",
@@ -90,9 +91,15 @@ def cli(context: click.Context) -> int:
 
 def main(arguments: list[str] | None = None) -> int:
     """Runs the command line and returns the exit code."""
+    given = sys.argv[1:] if arguments is None else arguments
     with _signals(), delivered():
         # Not list(…): after `harness list` that name is a module here.
-        return _run([*(sys.argv[1:] if arguments is None else arguments)])
+        code = _run([*given])
+    if given[:1] == ["bisect"]:
+        from harness.cli.bisect import for_git
+
+        return for_git(code, given)
+    return code
 
 
 def _run(arguments: list[str]) -> int:

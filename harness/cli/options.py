@@ -89,7 +89,7 @@ def option_names(context: click.Context) -> dict[str, str]:
     return {flag.removeprefix("--"): str(it.name) for it in options for flag in it.opts}
 
 
-def count_option(flag: str, default: int, help: str) -> Callable[[Command], Command]:
+def count_option(flag: str, default: int | None, help: str) -> Callable[[Command], Command]:
     """An option for the number of runs.
 
     Every command accepts all names of this option, such as ``--seeds`` and ``--trials``. The help

@@ -33,6 +33,9 @@ from harness.runtime.programs import run
 File: TypeAlias = dict[str, Any]
 """A Compose file with all variables and references resolved (https://compose-spec.io)."""
 
+NOT_BUILT = "images cannot be built, so existing ones are used"
+"""The start of the note of a run whose images may be older than their source files."""
+
 _BRIDGE_NAME = "com.docker.network.bridge.name"
 _READ_S = 30.0
 _START_S = 900.0
@@ -210,7 +213,7 @@ async def start(
     base = [*command(), "--project-directory", folder, "-p", project, "-f", str(path)]
     build_error = await _run_async([*base, "build"]) if not services else None
     if build_error is not None and say is not None:
-        say(f"images cannot be built, so existing ones are used ({build_error})")
+        say(f"{NOT_BUILT} ({build_error})")
     # Many containers ignore SIGTERM, so they are killed soon.
     options = ["--no-deps", "-t", "2"] if services else []
     error = await _run_async([*base, "up", "-d", "--no-build", *options, *services])
