@@ -5,38 +5,104 @@ inputs:
     description: The file with the suite.
     default: harness.toml
   budget:
-    description: Time for all runs together.
-    default: 10m
+    description: "Time for all runs together. Default: the budget in the file, or else 10m."
   fail-on:
-    description: Other results that fail the job, besides violations (inadequate,unknown).
-    default: none
+    description: "Outcomes that also fail the job (inadequate,unknown). Default: those in the file."
   artifact:
-    description: Name of the artifact with the summary and the runs that failed.
-    default: harness-runs
+    description: "The name of the artifact with the summary and the failed runs. Default: harness-runs."
+outputs:
+  out:
+    description: The folder with the summary and the failed runs.
+    value: ${{ steps.settings.outputs.out }}
+  artifact:
+    description: The name under which this folder was uploaded.
+    value: ${{ steps.upload.outcome == 'failure' && steps.settings.outputs.other-artifact || steps.settings.outputs.artifact }}
 runs:
   using: composite
   steps:
-    - uses: actions/setup-python@v5
+    - uses: actions/setup-python@v7
       with:
         python-version: "3.11"
-    # The results of earlier suites show which failures are new.
-    - uses: actions/cache@v4
-      with:
-        path: runs/results.sqlite
-        key: ${{ inputs.artifact }}-${{ github.run_id }}-${{ github.run_attempt }}
-        restore-keys: ${{ inputs.artifact }}-
-    - name: install
+    - name: Install the harness
       shell: bash
       run: pip install --quiet "$GITHUB_ACTION_PATH"
-    - name: suite
+    - name: Read the settings
+      id: settings
       shell: bash
       env:
         CONFIG: ${{ inputs.config }}
         BUDGET: ${{ inputs.budget }}
-        FAIL_ON: ${{ inputs.fail-on }}
-      run: harness suite "$CONFIG" --budget "$BUDGET" --fail-on "$FAIL_ON"
-    - uses: actions/upload-artifact@v4
-      if: always()
+        ARTIFACT: ${{ inputs.artifact }}
+        MATRIX: ${{ toJSON(matrix) }}
+      run: python -P -m harness.runs.github_action
+
+    # The wheel is built from this action's source, so it always fits the harness.
+    - name: Restore the compiled core
+      id: wheel
+      uses: actions/cache/restore@v6
       with:
-        name: ${{ inputs.artifact }}
-        path: runs
+        path: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
+        key: ${{ steps.settings.outputs.wheel-key }}
+    - name: Install the compiled core
+      id: core
+      shell: bash
+      env:
+        WHEELS: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
+        CARGO_TARGET_DIR: ${{ runner.temp }}/harness-cargo
+      run: |
+        without() {
+          echo "::notice title=No compiled core::$1 The checks run in Python, which is slower."
+          exit 0
+        }
+        if ! compgen -G "$WHEELS/*.whl" >/dev/null; then
+          (cd "$GITHUB_ACTION_PATH" && cargo --version) &>/dev/null || without "This runner has no Rust."
+          pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$GITHUB_ACTION_PATH/native" || without "The build failed."
+        fi
+        pip install --quiet --no-index --force-reinstall "$WHEELS"/*.whl || without "The wheel does not fit this runner."
+        echo "installed=true" >>"$GITHUB_OUTPUT"
+    - name: Save the compiled core
+      if: steps.core.outputs.installed == 'true' && steps.wheel.outputs.cache-hit != 'true'
+      uses: actions/cache/save@v6
+      with:
+        path: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
+        key: ${{ steps.settings.outputs.wheel-key }}
+
+    # The results of earlier suites show which failures are new. The pattern includes SQLite's
+    # write-ahead log, which remains if the job is cancelled.
+    - name: Restore earlier results
+      uses: actions/cache/restore@v6
+      with:
+        path: ${{ steps.settings.outputs.out }}/results.sqlite*
+        key: ${{ steps.settings.outputs.results-key }}
+        restore-keys: ${{ steps.settings.outputs.results-prefix }}
+    - name: Run the suite
+      id: suite
+      shell: bash
+      env:
+        CONFIG: ${{ inputs.config }}
+        BUDGET: ${{ steps.settings.outputs.budget }}
+        FAIL_ON: ${{ inputs.fail-on }}
+        OUT: ${{ steps.settings.outputs.out }}
+      run: harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
+    - name: Save the results
+      if: always() && steps.suite.outcome != 'skipped'
+      uses: actions/cache/save@v6
+      with:
+        path: ${{ steps.settings.outputs.out }}/results.sqlite*
+        key: ${{ steps.settings.outputs.results-key }}
+
+    - name: Upload the runs
+      id: upload
+      if: always() && steps.suite.outcome != 'skipped'
+      continue-on-error: true
+      uses: actions/upload-artifact@v7
+      with:
+        name: ${{ steps.settings.outputs.artifact }}
+        path: ${{ steps.settings.outputs.out }}
+    # Another job may have taken the name.
+    - name: Upload the runs under another name
+      if: always() && steps.upload.outcome == 'failure'
+      uses: actions/upload-artifact@v7
+      with:
+        name: ${{ steps.settings.outputs.other-artifact }}
+        path: ${{ steps.settings.outputs.out }}

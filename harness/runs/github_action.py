@@ -1,0 +1,84 @@
+"""Derives the settings of the GitHub action's steps, and writes them as outputs of a step.
+
+``action.yml`` runs this module, and passes its inputs as environment variables.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import platform
+import re
+import secrets
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from harness.core.errors import UsageError
+from harness.runs.config import read_suite
+
+BUDGET = "10m"
+"""The budget of a suite if neither the action's input nor the file has one."""
+
+ARTIFACT = "harness-runs"
+"""The name of the artifact if the action's input has none."""
+
+
+def settings(env: Mapping[str, str]) -> dict[str, str]:
+    """The outputs for one use of the action."""
+    config = os.path.normpath(env["CONFIG"])
+    suite = {}
+    with suppress(UsageError):  # `harness suite` reports the error.
+        suite = read_suite(Path(config))
+    out, is_first = _reserve(Path(str(suite.get("out", "runs"))), Path(env["RUNNER_TEMP"]))
+    matrix = json.loads(env["MATRIX"]) or {}
+    # Workflow and job are not part of the key, so a pull request knows the nightly job's failures.
+    results = _digest(json.dumps([config, env["ARTIFACT"], matrix], sort_keys=True).encode())
+    # The same job can occur several times in a run, for example in a reusable workflow.
+    unique = f"{env['GITHUB_RUN_ATTEMPT']}-{secrets.token_hex(4)}"
+    values = (str(it) for it in matrix.values() if isinstance(it, str | int | float))
+    job = re.sub(r"[^\w.]+", "-", "-".join([env["GITHUB_JOB"], *values]))[:80]
+    other_name = f"{env['ARTIFACT'] or ARTIFACT}-{job}-{unique}"
+    is_alone = is_first and not matrix and env["GITHUB_RUN_ATTEMPT"] == "1"
+    return {
+        "budget": env["BUDGET"] or ("" if "budget" in suite else BUDGET),
+        "out": str(out),
+        "results-prefix": f"harness-results-{results}-",
+        "results-key": f"harness-results-{results}-{env['GITHUB_RUN_ID']}-{unique}",
+        "artifact": env["ARTIFACT"] or (ARTIFACT if is_alone else other_name),
+        "other-artifact": other_name,
+        "wheel-key": _wheel_key(Path(env["GITHUB_ACTION_PATH"], "native")),
+    }
+
+
+def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
+    """A folder for runs that this job has not used yet, and whether this is the job's first use."""
+    file = job_folder / "harness-outs"
+    used = file.read_text().splitlines() if file.exists() else []
+    free = Path(f"{out}-{len(used) + 1}") if str(out) in used else out
+    file.write_text("\n".join([*used, str(free)]))
+    return free, not used
+
+
+def _wheel_key(source: Path) -> str:
+    """A cache key that changes with the source of the compiled core, and with the platform."""
+    files = sorted([*source.glob("*.toml"), *source.glob("*.lock"), *source.glob("src/**/*.rs")])
+    system = "-".join([platform.system(), platform.machine(), *platform.libc_ver()])
+    return f"harness-core-{system}-{_digest(b''.join(it.read_bytes() for it in files))}"
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:16]
+
+
+def _main() -> None:
+    # With a delimiter, a line break in an input cannot begin another output.
+    end = secrets.token_hex(8)
+    with Path(os.environ["GITHUB_OUTPUT"]).open("a", encoding="utf-8") as file:
+        for name, value in settings(os.environ).items():
+            file.write(f"{name}<<{end}\n{value}\n{end}\n")
+
+
+if __name__ == "__main__":
+    _main()

@@ -1,0 +1,178 @@
+"""Executes the steps of ``action.yml`` as GitHub does, with stand-ins for other actions."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Any
+
+import yaml
+
+from tests.cli.commands import ROOT, environment
+
+ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
+
+_TOKEN = re.compile(r"'[^']*'|[A-Za-z][\w-]*(?:\.[\w-]+)+|toJSON\(matrix\)|&&|\|\|")
+_OUTPUT = re.compile(r"^([\w-]+)(?:=([^\n]*)|<<(\w+)\n(.*?)\n\3)$", re.MULTILINE | re.DOTALL)
+
+
+class StepFailed(Exception):
+    pass
+
+
+@dataclass
+class GitHub:
+    """The caches and artifacts of a repository.
+
+    ``programs`` is the folder with ``python``, ``pip`` and ``harness``. ``source`` is the action's.
+    """
+
+    folder: Path
+    programs: Path
+    source: Path = ROOT
+    caches: dict[tuple[str, str], dict[str, bytes]] = field(default_factory=dict)
+    """(key, path) → files. A cache is only found with the path with which it was saved."""
+    artifacts: dict[tuple[int, str], dict[str, bytes]] = field(default_factory=dict)
+    """(run, name) → files."""
+
+    def job(self, files: dict[str, str], name="test", run=1, attempt=1, matrix=None) -> Job:
+        """Starts a job on a new runner, with these files in its workspace."""
+        top = self.folder / "runner"
+        if top.exists():
+            top.rename(mkdtemp(dir=self.folder))
+        for it in ("work", "temp"):
+            (top / it).mkdir(parents=True)
+        for path, text in files.items():
+            (top / "work" / path).write_text(text)
+        env = environment() | {
+            "PATH": f"{self.programs}:{os.environ['PATH']}",
+            "GITHUB_ACTIONS": "true",
+            "GITHUB_ACTION_PATH": str(self.source),
+            "GITHUB_JOB": name,
+            "GITHUB_RUN_ID": str(run),
+            "GITHUB_RUN_ATTEMPT": str(attempt),
+            "GITHUB_OUTPUT": str(top / "output"),
+            "GITHUB_STEP_SUMMARY": str(top / "summary.md"),
+            "RUNNER_TEMP": str(top / "temp"),
+        }
+        return Job(self, top / "work", env, run, matrix)
+
+
+@dataclass
+class Job:
+    """A job. ``failed`` and ``log`` describe its last use of the action."""
+
+    github: GitHub
+    workspace: Path
+    env: dict[str, str]
+    run: int
+    matrix: dict[str, Any] | None
+    failed: bool = False
+    log: str = ""
+
+    def use(self, inputs: dict[str, str] | None = None) -> dict[str, str]:
+        """Executes the action, and returns its outputs."""
+        defaults = {name: it.get("default", "") for name, it in ACTION["inputs"].items()}
+        assert (inputs or {}).keys() <= defaults.keys()
+        values = {f"inputs.{name}": it for name, it in (defaults | (inputs or {})).items()}
+        values |= {"runner.temp": self.env["RUNNER_TEMP"]}
+        values |= {"toJSON(matrix)": json.dumps(self.matrix, indent=2)}
+        self.failed, self.log = False, ""
+        for step in ACTION["runs"]["steps"]:
+            condition = step.get("if", "True")
+            outcome, outputs = "skipped", {}
+            if ("always()" in condition or not self.failed) and _evaluate(condition, values):
+                try:
+                    outcome, outputs = "success", self._execute(step, values)
+                except StepFailed as error:
+                    outcome = "failure"
+                    self.log += f"Error: {error}\n"
+                    self.failed |= not step.get("continue-on-error")
+            values[f"steps.{step.get('id')}.outcome"] = outcome
+            values |= {f"steps.{step.get('id')}.outputs.{name}": it for name, it in outputs.items()}
+        return {name: _fill(it["value"], values) for name, it in ACTION["outputs"].items()}
+
+    def _execute(self, step: dict[str, Any], values: dict[str, str]) -> dict[str, str]:
+        given = {
+            name: _fill(it, values) for name, it in step.get("with", step.get("env", {})).items()
+        }
+        if "run" in step:
+            assert step["shell"] == "bash"
+            return self._bash(_fill(step["run"], values), given)
+        stand_ins: dict[str, Any] = {
+            "actions/setup-python": lambda python_version: {},
+            "actions/cache/restore": self._restore,
+            "actions/cache/save": self._save,
+            "actions/upload-artifact": self._upload,
+        }
+        arguments = {name.replace("-", "_"): it for name, it in given.items()}
+        return stand_ins[step["uses"].partition("@")[0]](**arguments) or {}
+
+    def _bash(self, script: str, env: dict[str, str]) -> dict[str, str]:
+        output = Path(self.env["GITHUB_OUTPUT"])
+        output.write_text("")
+        done = subprocess.run(
+            ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", script],
+            env=self.env | env,
+            cwd=self.workspace,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.log += done.stdout + done.stderr
+        if done.returncode:
+            raise StepFailed(f"Process completed with exit code {done.returncode}.")
+        return {it[1]: it[2] or it[4] or "" for it in _OUTPUT.finditer(output.read_text())}
+
+    def _restore(self, path: str, key: str, restore_keys: str = "") -> dict[str, str]:
+        newest = [name for name, saved in reversed(self.github.caches) if saved == path]
+        starts = [key, *restore_keys.splitlines()]
+        found = next((name for start in starts for name in newest if name.startswith(start)), None)
+        if found is None:
+            return {}
+        for name, content in self.github.caches[found, path].items():
+            (self.workspace / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.workspace / name).write_bytes(content)
+        return {"cache-hit": str(found == key).lower()}
+
+    def _save(self, path: str, key: str) -> None:
+        assert len(key) <= 512 and "," not in key
+        if (key, path) in self.github.caches or not (files := self._files(path)):
+            self.log += "Warning: Cache save failed.\n"
+        else:
+            self.github.caches[key, path] = files
+
+    def _upload(self, name: str, path: str) -> None:
+        if re.search(r'[":<>|*?\r\n\\/]', name):
+            raise StepFailed("The artifact name is not valid.")
+        if (self.run, name) in self.github.artifacts:
+            raise StepFailed("An artifact with this name already exists on the workflow run.")
+        if files := self._files(path):
+            self.github.artifacts[self.run, name] = files
+
+    def _files(self, pattern: str) -> dict[str, bytes]:
+        path = self.workspace / pattern
+        found = (it for top in path.parent.glob(path.name) for it in (top, *top.rglob("*")))
+        return {
+            os.path.relpath(it, self.workspace): it.read_bytes() for it in found if it.is_file()
+        }
+
+
+def _fill(text: str, values: dict[str, str]) -> str:
+    return re.sub(r"\$\{\{(.*?)\}\}", lambda match: str(_evaluate(match[1], values)), text)
+
+
+def _evaluate(expression: str, values: dict[str, str]) -> object:
+    """Evaluates an expression of GitHub by translating it to Python."""
+
+    def translate(match: re.Match[str]) -> str:
+        token = match[0]
+        operator = {"&&": "and", "||": "or"}.get(token)
+        return operator or (token if token.startswith("'") else repr(values.get(token, "")))
+
+    return eval(_TOKEN.sub(translate, expression).strip(), {"always": lambda: True})

@@ -1,0 +1,195 @@
+"""Tests the GitHub action: its steps run as they stand in ``action.yml``."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+import tomllib
+import venv
+import xml.etree.ElementTree as ET
+from pathlib import Path
+
+import pytest
+
+from tests.cli.commands import ROOT
+from tests.cli.github import GitHub, Job
+from tests.conftest import unavailable
+from tests.unit.test_docs import blocks
+
+SIMULATED = '[target]\nnodes = 3\n[run]\nruntime = "sim"\ntime-limit = "4s"\n'
+BROKEN = """
+[target]
+nodes = 3
+[run]
+runtime = "sim"
+time-limit = "1s"
+nemesis = "none"
+bug = ["early-ack"]
+[suite]
+seeds = 1
+seed = 3
+json = true
+out = "results"
+"""
+EMPTY = {"harness.toml": ""}
+
+PROGRAMS = {
+    "python": f'exec {sys.executable} "$@"',
+    "cargo": "exit 127",
+    "pip": """
+        echo "pip $*"
+        if [ "$1" = wheel ]; then mkdir -p "$5" && echo core >"$5/core.whl"; fi
+    """,
+    # Prints its arguments, and adds a line to the results.
+    "harness": """
+        printf '<%s>' "$@"
+        mkdir -p "${2#--out=}"
+        echo "$MARK" >>"${2#--out=}/results.sqlite"
+    """,
+}
+
+
+@pytest.fixture
+def github(tmp_path: Path) -> GitHub:
+    made = GitHub(tmp_path, tmp_path / "bin")
+    made.programs.mkdir()
+    for name, script in PROGRAMS.items():
+        install(made, name, script)
+    return made
+
+
+def install(github: GitHub, name: str, script: str) -> None:
+    (github.programs / name).write_text(f"#!/bin/sh\n{script}\n")
+    (github.programs / name).chmod(0o755)
+
+
+def failures(job: Job) -> list[dict[str, object]]:
+    (line,) = [it for it in job.log.splitlines() if it.startswith("{")]
+    return list(json.loads(line)["failures"])
+
+
+def test_the_suite_of_the_readme_passes(github: GitHub) -> None:
+    install(github, "harness", f'exec {sys.executable} -m harness "$@"')
+    (suite,) = [block for block in blocks("README.md") if "[suite]" in block]
+    nightly = tomllib.loads((ROOT / "harness.toml").read_text())["suite"]
+    assert tomllib.loads(suite)["suite"].items() <= nightly.items()
+    job = github.job({"harness.toml": SIMULATED + suite + "seeds = 1\nseed = 1\n"})
+    job.use()
+    assert not job.failed, job.log
+    junit = ET.fromstring(github.artifacts[1, "harness-runs"]["runs/junit.xml"])
+    assert [case.findtext("system-out") for case in junit.iter("testcase")] == ["1 passed"] * 4
+    assert "| raft | set | kill,pause |" in Path(job.env["GITHUB_STEP_SUMMARY"]).read_text()
+    assert "::error" not in job.log and "::warning" not in job.log
+
+
+def test_the_next_job_knows_the_failure_of_a_failed_job(github: GitHub) -> None:
+    install(github, "harness", f'exec {sys.executable} -m harness "$@"')
+    for run, new in ((1, True), (2, False)):
+        job = github.job({"harness.toml": BROKEN}, name=f"job-{run}", run=run)
+        assert job.use() == {"out": "results", "artifact": "harness-runs"}
+        assert job.failed
+        assert [it["new"] for it in failures(job)] == [new]
+        assert any(it.endswith("report.html") for it in github.artifacts[run, "harness-runs"])
+    assert [[*it] for it in github.caches.values()] == [["results/results.sqlite"]] * 2
+
+
+def test_uses_have_their_own_artifacts_and_results(github: GitHub) -> None:
+    def use(job: Job, mark: str, **inputs: str) -> list[str]:
+        job.env["MARK"] = mark
+        outputs = job.use(inputs)
+        assert not job.failed and "Cache save failed" not in job.log, job.log
+        files = github.artifacts[job.run, outputs["artifact"]]
+        return files[f"{outputs['out']}/results.sqlite"].decode().split()
+
+    for attempt in (1, 2):
+        job = github.job({"harness.toml": "", "b.toml": ""}, attempt=attempt)
+        assert use(job, "first") == ["first"] * attempt
+        assert use(job, "second", config="b.toml") == ["second"] * attempt
+        for database in ("etcd:3/x", "redis"):
+            job = github.job(EMPTY, attempt=attempt, matrix={"database": database})
+            assert use(job, database) == [database] * attempt
+            assert "Error" not in job.log
+    assert use(github.job(EMPTY, name="named"), "named", artifact="mine") == ["named"]
+    # This job finds the default name taken.
+    assert use(github.job(EMPTY, name="other"), "other") == ["first", "first", "other"]
+    names = [name for _, name in github.artifacts]
+    assert len(names) == 10 and {"harness-runs", "mine"} <= {*names}
+
+
+@pytest.mark.parametrize(
+    ("suite", "inputs", "options"),
+    [
+        ("", {}, "<--budget=10m><--><harness.toml>"),
+        ('budget = "1h"\nfail-on = ["unknown"]', {}, "<--><harness.toml>"),
+        (
+            'budget = "1h"',
+            {"budget": "1 $(id)\nout=x", "fail-on": "* `id`", "config": "-a \"b';.toml"},
+            "<--budget=1 $(id)\nout=x><--fail-on=* `id`><--><-a \"b';.toml>",
+        ),
+    ],
+    ids=["default", "file", "inputs"],
+)
+def test_inputs_stay_text_and_override_the_file(github: GitHub, suite, inputs, options) -> None:
+    job = github.job({inputs.get("config", "harness.toml"): f"[suite]\n{suite}"})
+    job.use(inputs)
+    assert f"<suite><--out=runs>{options}" in job.log
+
+
+def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
+    install(github, "pip", "exit 1")
+    job = github.job(EMPTY)
+    job.use()
+    assert job.failed and job.log == "Error: Process completed with exit code 1.\n"
+
+
+def test_the_core_is_built_once_for_each_version_of_its_source(github: GitHub) -> None:
+    def builds(run: int) -> bool:
+        job = github.job(EMPTY, run=run)
+        job.use()
+        assert "--no-index" in job.log and "core.whl" in job.log
+        assert "::notice" not in job.log and "Cache save failed" not in job.log
+        return "pip wheel" in job.log
+
+    install(github, "cargo", "true")
+    github.source = github.folder / "action"
+    shutil.copytree(ROOT / "native" / "src", github.source / "native" / "src")
+    assert builds(1)
+    assert not builds(2)
+    (github.source / "native" / "src" / "lib.rs").write_text("")
+    assert builds(3)
+
+
+@pytest.mark.parametrize(
+    ("cargo", "pip", "reason"),
+    [("false", "true", "has no Rust"), ("true", '[ "$1" != wheel ]', "build failed")],
+)
+def test_the_suite_runs_without_the_core(github: GitHub, cargo, pip, reason) -> None:
+    install(github, "cargo", cargo)
+    install(github, "pip", pip)
+    job = github.job(EMPTY)
+    job.use()
+    assert not job.failed and "<suite>" in job.log
+    assert "::notice" in job.log and reason in job.log
+    assert not [key for key, _ in github.caches if "core" in key]
+
+
+@pytest.mark.soak
+def test_the_real_installation_has_the_compiled_core(tmp_path: Path) -> None:
+    if not shutil.which("cargo"):
+        unavailable("no Rust")
+    github = GitHub(tmp_path, tmp_path / "venv" / "bin", tmp_path / "action")
+    subprocess.run(
+        ["git", "checkout-index", "-a", f"--prefix={github.source}/"], cwd=ROOT, check=True
+    )
+    for run in (1, 2):
+        venv.create(tmp_path / "venv", clear=True, with_pip=True)
+        if run == 2:
+            install(github, "cargo", "exit 127")
+        job = github.job({"harness.toml": BROKEN}, run=run)
+        del job.env["PYTHONPATH"]
+        job.use()
+        assert [it["new"] for it in failures(job)] == [run == 1], job.log
+        check = "from harness.checker.search.native import MISSING; assert not MISSING, MISSING"
+        subprocess.run([github.programs / "python", "-I", "-c", check], check=True)
