@@ -24,6 +24,7 @@ nav:
       - The report: report.md
       - Suites: suites.md
       - Continuous integration: ci.md
+      - Finding the commit: bisect.md
       - Recorded histories: checking.md
       - Maelstrom: maelstrom.md
       - Compatibility: compatibility.md

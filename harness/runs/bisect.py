@@ -20,7 +20,6 @@ from harness.core.verdict import ExitCode, gravest
 from harness.reports.words import counted, outcome, path_words
 from harness.runs.git import Checkout, Mark
 from harness.runs.moved_files import Move, start_folder
-from harness.runs.prepare import plan_of
 from harness.runs.trial import CannotTest, Trial, build, trial
 from harness.store import load_run
 
@@ -120,9 +119,10 @@ class Bisection:
         if worst is None or record.ending.exit_code is not ExitCode.VIOLATION:
             ended = outcome(record.ending.word)
             raise UsageError(f"{run}: The run has no violation ({ended}). Pass a run that has one.")
-        plan = plan_of(record)
-        folder = start_folder(plan.spec, run, home.root)
-        return cls(plan, worst[1].kind, home, folder, command, out, say)
+        if record.plan is None:
+            raise UsageError(f"{run}: The run has no plan.json, so it cannot be repeated.")
+        folder = start_folder(record.plan.spec, run, home.root)
+        return cls(record.plan, worst[1].kind, home, folder, command, out, say)
 
     def step(self, passes: int) -> Tested:
         """Tests the user's working tree as it is."""
