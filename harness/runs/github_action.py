@@ -58,6 +58,10 @@ def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
     used = file.read_text().splitlines() if file.exists() else []
     free = Path(f"{out}-{len(used) + 1}") if str(out) in used else out
     file.write_text("\n".join([*used, str(free)]))
+    if not free.exists():
+        # Otherwise a later suite in this job would take these runs for changes of the code.
+        free.mkdir(parents=True)
+        (free / ".gitignore").write_text("*\n")
     return free, not used
 
 

@@ -137,6 +137,13 @@ def test_inputs_stay_text_and_override_the_file(github: GitHub, suite, inputs, o
     assert f"<suite><--out=runs>{options}" in job.log
 
 
+def test_the_runs_are_no_change_of_the_repository(github: GitHub) -> None:
+    job = github.job({})
+    subprocess.run(["git", "init", "--quiet"], cwd=job.workspace, check=True)
+    assert (job.workspace / job.use()["out"] / "results.sqlite").exists()
+    assert not subprocess.check_output(["git", "status", "--porcelain"], cwd=job.workspace)
+
+
 def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
     install(github, "pip", "exit 1")
     job = github.job(EMPTY)

@@ -290,12 +290,21 @@ def test_netns_bisection_of_a_job_queue(tmp_path: Path, first_bad: int) -> None:
 
 COMPOSE = """
 services:
-  a: &node
+  a:
     build: {context: ., args: {BASE: "${BASE}"}}
     image: harness-bisect-test
-    command: a b:7000,c:7000 /data
-  b: {<<: *node, command: "b a:7000,c:7000 /data"}
-  c: {<<: *node, command: "c a:7000,b:7000 /data"}
+    command: 10.213.7.11 10.213.7.12,10.213.7.13 /data
+    networks: {default: {ipv4_address: 10.213.7.11}}
+  b:
+    image: harness-bisect-test
+    command: 10.213.7.12 10.213.7.11,10.213.7.13 /data
+    networks: {default: {ipv4_address: 10.213.7.12}}
+  c:
+    image: harness-bisect-test
+    command: 10.213.7.13 10.213.7.11,10.213.7.12 /data
+    networks: {default: {ipv4_address: 10.213.7.13}}
+networks:
+  default: {ipam: {config: [{subnet: 10.213.7.0/24}]}}
 """
 DOCKERFILE = """
 ARG BASE
