@@ -192,7 +192,8 @@ class Bisection:
         mark: Mark = "bad" if found else "good" if passed == passes else "skip"
         decisive = next((it for it in reversed(runs) if it.found), runs[-1])
         self.tested[commit] = Tested(commit, title, mark, Share(found, found + passed), decisive)
-        self.say(f"  {mark}: the violation in {found} of {counted(found + passed, 'run')}")
+        share = f": the violation in {found} of {counted(found + passed, 'run')}" if found else ""
+        self.say(f"  {mark}{share}")
         return self.tested[commit]
 
     def _prepare(self, checkout: Checkout, commit: str) -> Plan:

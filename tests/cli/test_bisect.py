@@ -310,7 +310,7 @@ DOCKERFILE = """
 ARG BASE
 FROM ${BASE}
 COPY replica.py job_queue.py /
-ENTRYPOINT ["python3", "/job_queue.py"]
+ENTRYPOINT ["sh", "-c", "exec python3 /job_queue.py $*", "sh"]
 """
 
 
@@ -322,7 +322,7 @@ def test_docker_images_are_built_for_each_commit(tmp_path: Path) -> None:
     for name in ("clients.py", "replica.py", "job_queue.py"):
         shutil.copy(services.HERE / name, tmp_path)
     (tmp_path / "compose.yml").write_text(COMPOSE)
-    buggy = DOCKERFILE.replace('.py"]', '.py", "--bug"]')
+    buggy = DOCKERFILE.replace("$*", "$* --bug")
     versions = [DOCKERFILE, buggy, f"{buggy}COPY missing /", buggy, buggy]
     commits = repository(tmp_path, "Dockerfile", versions)
     try:
