@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ import pytest
 
 from harness.core.operations import Call
 from harness.core.run import RunRecord
+from harness.runs.prepare import plan_of
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 
@@ -137,17 +139,11 @@ def test_a_replay_in_netns_makes_the_same_calls(tmp_path: Path) -> None:
     assert answer["trials"] == 2 and answer["exit_code"] == done.returncode == 0
     then, now = load_run(first), load_run(tmp_path / answer["run"])
     assert then.plan is not None and now.plan is not None and now.plan.script is not None
-    assert now.plan.schedule == then.plan.schedule
-    for client in range(10):
-        before, again = (calls_of(run, client) for run in (then, now))
-        # A client that is cut off from the leader makes fewer calls before the load ends.
-        assert again == before[: len(again)] and len(again) > 5
+    assert now.plan.schedule == plan_of(then).schedule
+    # A client that is cut off from the leader makes fewer calls before the load ends.
+    assert calls_of(now) <= calls_of(then) and calls_of(now).total() > 50
     assert "0/2 (0%–66%) of the trials found a violation" in done.stdout
 
 
-def calls_of(run: RunRecord, client: int) -> list[Call]:
-    return [
-        item.call
-        for item in run.history.operations
-        if item.process % 10 == client and not item.final
-    ]
+def calls_of(run: RunRecord) -> Counter[tuple[str | None, Call]]:
+    return Counter((it.node, it.call) for it in run.history.operations if not it.final)

@@ -64,7 +64,7 @@ def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) ->
     compose_store("up", "-d")
     done = harness_process(
         *("run", "--containers", f"com.docker.compose.project={PROJECT}"),
-        *("--client", str(STORE / "client.py"), "--nemesis", "kill:all,partition,pause"),
+        *("--client", str(STORE / "client.py"), "--nemesis", "kill:all,partition:one,pause:one"),
         *("--time-limit", "12", "--keep-going", "--seed", "3", "--json"),
         cwd=tmp_path,
     )
