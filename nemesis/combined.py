@@ -28,7 +28,7 @@ STORIES = (
 )
 """The stories, the strongest first. Each uses the first of its faults that the user has allowed."""
 
-PERIOD_NS = 3 * SECOND
+PERIOD_NS = 5 * SECOND // 2
 """The shortest period, if there is time for each story and each nemesis."""
 SHORTEST_NS = 2 * SECOND
 """The shortest period otherwise."""
@@ -86,10 +86,10 @@ def _turns(
     """Yields the nemeses of each period after the stories.
 
     Nemeses without a fault come first, each in its own period if there are enough periods. Then
-    periods with several faults alternate with periods with one fault.
+    periods with one fault alternate with periods with several faults.
     """
     alone, together = Counter(told), Counter[str]()
-    size = 1
+    size = 0
     for left in range(periods, 0, -1):
         without = [it for it in names if not alone[it] + together[it]]
         overlap = size == 1 and not 0 < len(without) < left

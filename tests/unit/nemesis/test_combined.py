@@ -88,7 +88,7 @@ def test_each_nemesis_acts_alone_and_together_with_another(nemeses, seed):
         assert any(name in it and len(it) > 1 for it in kinds)
 
 
-@given(st.integers(30, 120), seeds)
+@given(st.integers(15, 120), seeds)
 def test_two_nemeses_have_as_many_faults_as_each_alone(load_s, seed):
     together = [it.fault.kind for it in schedule(["partition", "kill"], load_s, seed)]
     for name in ("partition", "kill"):
