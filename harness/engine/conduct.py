@@ -256,7 +256,7 @@ async def _load(
                     timeout_s=spec.operation_timeout_s,
                     stride=len(nodes),
                     pairs=pairs,
-                    route=Route(node, run.plan.nodes) if by_time else None,
+                    route=None if run.simulated else Route(node, run.plan.nodes),
                 )
                 calls = worker.run(
                     spec.time_limit_s, lambda: not injector.done, stop.is_set, injector.is_avoided

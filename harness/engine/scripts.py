@@ -36,8 +36,8 @@ def script_of(plan: Plan, history: History) -> Script:
 def _threads(plan: Plan, history: History) -> tuple[tuple[str, ...], dict[int, int]]:
     """The node of each thread of a script, and the thread of each operation by its index.
 
-    A thread of a script stays at its node, and waits for its answers. A thread of a run on real
-    nodes does neither, so it may become several threads.
+    On real nodes, a thread calls several nodes, and its calls may overlap. A thread of a script
+    has only one node and one sequence of calls. So one thread of a run may become several.
     """
     clients, threads = [*plan.clients], dict[int, int]()
     own = defaultdict(list, {pair: [pair[0]] for pair in enumerate(clients)})

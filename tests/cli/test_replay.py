@@ -145,5 +145,5 @@ def test_a_replay_in_netns_makes_the_same_calls(tmp_path: Path) -> None:
     assert "0/2 (0%–66%) of the trials found a violation" in done.stdout
 
 
-def calls_of(run: RunRecord) -> Counter[tuple[str | None, Call]]:
-    return Counter((it.node, it.call) for it in run.history.operations if not it.final)
+def calls_of(run: RunRecord) -> Counter[Call]:
+    return Counter(it.call for it in run.history.operations if not it.final)
