@@ -48,7 +48,13 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Moves tests that use the fixture ``cluster`` to the front if they failed last time."""
+    """Gives marked tests the fixture ``cluster``. Moves them to the front if they failed last time.
+
+    Without the fixture, a marked test would pass without a run.
+    """
+    for item in items:
+        if isinstance(item, pytest.Function) and _marked(item) and not _takes_cluster(item):
+            item.fixturenames.append("cluster")
     cache = getattr(config, "cache", None)  # `-p no:cacheprovider` leaves none
     if cache is not None and any(map(_takes_cluster, items)):
         failed = cache.get("cache/lastfailed", {})
@@ -110,7 +116,7 @@ class Runs:
 
     def _chosen(self, options: Mapping[str, Any]) -> dict[str, Any]:
         from harness.core.errors import UsageError
-        from harness.runs.config import SYSTEMS, with_file
+        from harness.runs.config import FILE, SYSTEMS, default_file, with_file
 
         try:
             project = with_file(self._options)
@@ -126,8 +132,15 @@ class Runs:
             if name.startswith("harness_") and value is not None
         }
         chosen = {**project, **marked, **options, **given}
-        if not project and not any(chosen.get(name) for name in SYSTEMS):
-            pytest.fail(NO_SYSTEM, pytrace=False)
+        if not any(chosen.get(name) for name in SYSTEMS):
+            # The default system is the reference Raft. Its success must not count for the user's.
+            files = (it / FILE for it in self._item.path.parents)
+            unread = None if default_file() else next((it for it in files if it.is_file()), None)
+            if unread and chosen.get("runtime") != "sim":
+                words = f"No system given. Start pytest in {unread.parent} to use its {FILE}."
+                pytest.fail(words, pytrace=False)
+            if not project:
+                pytest.fail(NO_SYSTEM, pytrace=False)
         return chosen
 
     def _judge(self, result: Result) -> None:

@@ -93,6 +93,21 @@ def test_a_test_without_a_system_fails(tmp_path: Path) -> None:
     assert "3 failed" in done.stdout and "No system given" in done.stdout
 
 
+def test_a_marked_test_never_passes_without_a_run_of_its_system(tmp_path: Path) -> None:
+    """The test lacks the argument ``cluster``, and pytest starts in the wrong folder."""
+    (tmp_path / "shop").mkdir()
+    (tmp_path / "shop" / "harness.toml").write_text('[target]\nserver = "shop"\n')
+    (tmp_path / "shop" / "test_shop.py").write_text(
+        "import pytest\n"
+        "@pytest.fixture\n"
+        "def harness_options(): return {'rate': 50}\n"
+        "@pytest.mark.nemesis('partition')\n"
+        "def test_survives(): ...\n"
+    )
+    done = run_pytest(tmp_path)
+    assert done.returncode == 1 and f"Start pytest in {tmp_path / 'shop'} " in done.stdout
+
+
 def test_harness_options_adds_to_the_file(tmp_path: Path) -> None:
     (tmp_path / "harness.toml").write_text('[run]\nruntime = "sim"\nrate = 7\njson = true')
     (tmp_path / "test_it.py").write_text(
