@@ -55,14 +55,14 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
     if not shown:
         return ""
     first = shown[0]
-    who = f"{first.node} remained leader"
+    who = f"{first.node} remained leader and accepted writes"
     if first.other:
         who = f"{listed(sorted((first.node, first.other)))} were both leader"
     names = tuple(dict.fromkeys(it.fault.id for it in shown if it.fault is not first.fault))
     again = f" The same happened during {listed(names)}." if names else ""
     share = f" {_share(fitting, lost)} during this time." if len(lost) > 1 else ""
     return (
-        f"{who} and accepted writes during {first.fault.kind} {first.fault.id}. When it ended, the "
+        f"{who} during {first.fault.kind} {first.fault.id}. When it ended, the "
         f"writes that {first.node} had accepted were discarded.{again}{share}"
     )
 

@@ -109,7 +109,7 @@ def test_roles() -> None:
 def test_a_leader_that_was_cut_off_accepted_writes() -> None:
     words = reported(losing("n2", 23_000, 24_000, 27_000, 29_000), LOST)
     assert words == (
-        "n2 and n4 were both leader and accepted writes during partition F2. When it ended, the "
+        "n2 and n4 were both leader during partition F2. When it ended, the "
         "writes that n2 had accepted were discarded. All 4 lost additions were acknowledged during "
         "this time."
     )
