@@ -306,8 +306,10 @@ class CustomTarget:
             done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
             return done.value
-        client = Instance(self._client, Node(node, cluster))
+        client = None
         try:
+            # This fails, too, if the cluster has ended since the question was asked.
+            client = Instance(self._client, Node(node, cluster))
             async with asyncio.timeout(LEADER_S):
                 await client.make()
                 return await client.ask("leader")
@@ -315,7 +317,8 @@ class CustomTarget:
             self._leader_error = f"the client's leader() raised {type(error).__name__}: {error}"
             return None
         finally:
-            await client.close()
+            if client is not None:
+                await client.close()
 
 
 def _node_of(answer: str, cluster: Cluster) -> str | None:
