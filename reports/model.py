@@ -270,7 +270,7 @@ def _commands(record: RunRecord) -> tuple[Command, ...]:
     if record.history.operations:
         check = folder_command("check", record.folder)
         longer, words = "", "Checks the recorded operations. Starts no cluster."
-        if outcome is RunOutcome.UNDECIDED:
+        if outcome is RunOutcome.UNDECIDED and any(it.limit for it in record.results):
             longer, words = " --timeout 600", "Allows ten minutes instead of one."
         label = f"Check the {'saved run' if plan else 'history'} again"
         found.append(Command(label, f"{check}{longer}", words))

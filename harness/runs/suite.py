@@ -17,6 +17,7 @@ from harness.core.grouping import Signs, group
 from harness.core.plan import RunSpec
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode
+from harness.reports.words import outcome
 from harness.runs.config import combinations
 from harness.runs.dask_executor import distribute
 from harness.runs.job import SuiteJob
@@ -198,7 +199,7 @@ class SuiteRun:
             self.seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
             if len(group(self.seen)) > before:
                 self.progress.line(f"{self.made[number]}, seed {run.spec.seed}: {run.sentence}")
-        self.progress.step(f"{self.made[number]}: {run.word}")
+        self.progress.step(f"{self.made[number]}: {outcome(run.word)}")
 
 
 def _in_time(finished: Generator[RunSummary], until: float) -> Generator[RunSummary]:
