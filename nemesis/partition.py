@@ -82,7 +82,9 @@ class PartitionFault:
     async def begin(self, context: FaultContext) -> Resolved:
         """Finds the leader if the shape needs it, and cuts the links."""
         hits_leader = self.shape in SHAPES and SHAPES[self.shape].every_second
-        leader = await (find_leader(context) if hits_leader else context.leader(LEADER_NAME_S))
+        # On a busy host, the short question may get no answer. A bridge could then miss the leader.
+        waits = hits_leader or (self.shape.endswith("bridge") and bool(context.traffic))
+        leader = await (find_leader(context) if waits else context.leader(LEADER_NAME_S))
         cut = self._cut_with_traffic(context, leader)
         self.before = await context.cluster.network.dropped()
         # Noted before the call, so that `end` undoes a cut that failed halfway.
@@ -102,10 +104,14 @@ class PartitionFault:
         return Resolved(cut.words(leader if context.led else None) + reset, data)
 
     def _cut_with_traffic(self, context: FaultContext, leader: str | None) -> Cut:
-        """The planned cut. If its links are not in use, the same shape on other nodes."""
+        """The planned cut. If its links are hardly in use, the same shape on other nodes.
+
+        A few packets are not enough, because they may belong to an election that has just ended.
+        """
+        enough = max(context.traffic.values(), default=0) / 4
         for _ in self.order:
             cut = self.resolve(context.cluster.nodes, leader)
-            if not context.traffic or any(map(context.traffic.get, cut.links)):
+            if any(context.traffic.get(link, 0) >= enough for link in cut.links):
                 return cut
             self.order = (*self.order[1:], self.order[0])
         return self.resolve(context.cluster.nodes, leader)

@@ -256,10 +256,14 @@ def star(centre: str) -> dict[tuple[str, str], int]:
 
 @pytest.mark.parametrize("centre", ORDER)
 def test_a_bridge_cuts_links_that_are_in_use(centre: str) -> None:
-    cluster = FakeCluster()
-    where = replace(context(cluster, FakeTarget(cluster, crowned=None)), traffic=star(centre))
+    """Only two nodes talk to each other, so the traffic does not show the leader."""
+    after_election = {link: 2 for it in ORDER for link in star(it)}
+    other = next(it for it in ORDER if it != centre)
+    traffic = after_election | {(centre, other): 40, (other, centre): 40}
+    where = replace(context(FakeCluster(), cast(Target, object())), traffic=traffic)
     fault = Partition().fault(FaultSpec("partition", {"shape": "bridge", "order": ORDER}))
-    assert centre in run(fault.begin(where)).words.partition(" (")[0]
+    groups = cast(tuple[tuple[str, ...], ...], run(fault.begin(where)).data["groups"])
+    assert [len({centre, other} & {*it}) for it in groups] == [1, 1]
 
 
 @pytest.mark.parametrize("centre", ORDER)
