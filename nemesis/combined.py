@@ -98,23 +98,23 @@ def _turns(
         turns = alone if size == 1 else together
         order = sorted(names, key=lambda it: (it not in without, turns[it], rng.random()))
         turns.update(order[:size])
-        yield rng.sample(order[:size], size)
+        yield order[:size]
 
 
 def _in_period(
     rng: Random, group: Sequence[FaultStep], begin_ns: int, period_ns: int
 ) -> Iterator[FaultStep]:
-    """Moves faults into a period. The others begin during the first one.
+    """Moves faults into a period. The others begin during the longest one, and most end during it.
 
     The last part of the period has no fault, so that the system can recover.
     """
     at_ns = begin_ns + rng.randint(0, period_ns // 10)
-    first, *others = group
+    first, *others = sorted(group, key=lambda it: -it.duration_ns)
     duration_ns = min(first.duration_ns, period_ns * 65 // 100)
     yield _at(first, at_ns, duration_ns)
     for step in others:
         later_ns = at_ns + round(duration_ns * rng.uniform(0.1, 0.6))
-        end_ns = at_ns + round(period_ns * rng.uniform(0.55, 0.75))
+        end_ns = at_ns + round(period_ns * rng.uniform(0.45, 0.72))
         yield _at(step, later_ns, min(step.duration_ns, end_ns - later_ns))
 
 

@@ -25,6 +25,8 @@ SHORT_NS = SECOND
 """A shorter fault is meant to end during an election. It waits only if no fault has waited yet."""
 RECOVERED_NS = SECOND // 2
 """The system serves for at least this time before a fault, so that its packets can be counted."""
+INNER_S = 10.0
+"""How long a fault waits for the end of the faults that are planned within it."""
 TAIL_NS = SECOND
 """How long the load continues after the last fault."""
 
@@ -114,14 +116,23 @@ class AdaptiveSchedule:
             await self._until(ended_ns + TAIL_NS)
 
     async def _period(self, period: list[FaultStep], at_ns: int) -> None:
-        """Injects faults that overlap. The others begin only after the first one's failover."""
+        """Injects faults that overlap. The others begin only after the first one's failover.
+
+        If others are to end before the first one, it also lasts until the system has recovered from
+        them. For example, a node then stays cut off while the others restart and accept writes.
+        """
         first, *others = period
         alone_ns = others[0].at_ns - first.at_ns if others else first.duration_ns
+
+        inner: list[asyncio.Task[None]] = []
 
         def begin_others() -> None:
             late_ns = self.journal.now() - first.at_ns - alone_ns
             for step in others:
-                group.create_task(self.inject(replace(step, at_ns=step.at_ns + late_ns), None))
+                late = replace(step, at_ns=step.at_ns + late_ns)
+                task = group.create_task(self.inject(late, None))
+                if step.at_ns + step.duration_ns < first.at_ns + first.duration_ns:
+                    inner.append(task)
             others.clear()
 
         async def hold(fault: FaultRecord) -> FaultRecord:
@@ -134,6 +145,12 @@ class AdaptiveSchedule:
             if served_ns is not None:
                 await self._until(served_ns + HOLD_NS)
                 figures[FAILOVER] = (served_ns - (fault.began_ns or 0)) // MILLISECOND
+            if served_ns is not None and inner:
+                # Another fault may have to wait for this one, so each wait has a limit.
+                await asyncio.wait(inner, timeout=INNER_S)
+                spared = spared_majority(fault, self.nodes)
+                again_ns = await self._write(spared, self.journal.now(), f"during {fault.id}")
+                await self._until((again_ns or 0) + HOLD_NS)
             figures[HELD] = self.journal.now() - began_ns
             return replace(fault, resolved={**fault.resolved, **figures})
 
@@ -159,8 +176,21 @@ class AdaptiveSchedule:
         return at_ns
 
     async def _write(self, nodes: Collection[str], since_ns: int, when: str) -> int | None:
+        """Like :meth:`_first_write`, but a wait without success is the last one."""
+        began_ns = self.journal.now()
+        at_ns = await self._first_write(nodes, since_ns)
+        if at_ns is None and self.patience_ns and not await self.pause(0):
+            self.journal.note(
+                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self.patience_ns)} "
+                f"{when}. Further faults do not wait for a failover."
+            )
+            self.patience_ns = 0
+            self.end_ns += self.journal.now() - began_ns
+        return at_ns
+
+    async def _first_write(self, nodes: Collection[str], since_ns: int) -> int | None:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
-        began_ns, operations, done = self.journal.now(), self.journal.operations, 0
+        operations, done = self.journal.operations, 0
         while True:
             for it in operations[done:]:
                 acknowledged = it.call.f not in READS and is_answer(it.outcome, it.error)
@@ -168,15 +198,5 @@ class AdaptiveSchedule:
                 if acknowledged and there and it.start >= since_ns:
                     return it.end
             done = len(operations)
-            if self.journal.now() >= since_ns + self.patience_ns:
-                break
-            if await self.pause(POLL_S):
+            if self.journal.now() >= since_ns + self.patience_ns or await self.pause(POLL_S):
                 return None
-        if self.patience_ns:
-            self.journal.note(
-                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self.patience_ns)} "
-                f"{when}. Further faults do not wait for a failover."
-            )
-            self.patience_ns = 0
-            self.end_ns += self.journal.now() - began_ns
-        return None

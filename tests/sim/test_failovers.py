@@ -86,6 +86,15 @@ def test_overlapping_faults_begin_after_the_failover(tmp_path):
     assert writes_during(record, kill)[0].end <= slow.began_ns and kill.in_force(slow.began_ns or 0)
 
 
+def test_a_node_stays_cut_off_while_the_others_restart_and_accept_writes(tmp_path):
+    plan = prepared(nemesis="partition:leader,kill:all", time_limit=8).plan
+    cut, kill = plan.schedule[:2]
+    schedule = cut, replace(kill, at_ns=cut.at_ns + SECOND // 2, duration_ns=SECOND // 2)
+    record = run_quietly(prepare_again(replace(plan, schedule=schedule, adapts=True)), tmp_path)
+    partition, restart = record.faults
+    assert sum(it.start > restart.ended_ns for it in writes_during(record, partition)) > 10
+
+
 def test_a_system_without_a_failover_is_waited_for_only_once(tmp_path):
     options = {"election_timeout": (8000, 9000), "recovery_timeout": 5, "time_limit": 20}
     record, notes = run(tmp_path, nemesis="pause:leader", **options)
