@@ -107,8 +107,14 @@ KNOWN_BUGS = (
         BUG,
         "PySyncObj 0.3.15 forgets its term in a restart and then loses acknowledged writes.",
         "https://github.com/bakwc/PySyncObj/pull/202",
-        _run("pysyncobj", "kill:all,partition:one", "version=0.3.15", intensity="brutal"),
-        _run("pysyncobj", "kill:all,partition:one", intensity="brutal"),
+        _run(
+            "pysyncobj",
+            "kill:all,partition:one",
+            "version=0.3.15",
+            intensity="brutal",
+            time_limit_s=60,
+        ),
+        _run("pysyncobj", "kill:all,partition:one", intensity="brutal", time_limit_s=60),
     ),
     KnownBug(
         "redis-sentinel",
