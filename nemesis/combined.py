@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import chain, count, islice
 from random import Random
@@ -18,13 +18,16 @@ from harness.core.faults import FaultStep
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.planner import MOST_AT_ONCE, fault_time
 
+STOP_ALL = ("kill:all", "power:all", "pause:all")
+"""Faults that stop all servers. Other faults have no effect at the same time."""
+
 STORIES = (
     # A leader is cut off, keeps its clients, and returns.
     ("partition:leader", "pause:leader"),
     # A leader dies, and returns with an old log.
     ("kill:leader", "power:leader"),
     # The quorum is lost and regained.
-    ("kill:all", "power:all", "pause:all", "partition:all"),
+    (*STOP_ALL, "partition:all"),
 )
 """The stories, the strongest first. Each uses the first of its faults that the user has allowed."""
 
@@ -62,7 +65,8 @@ def combined(
 
     streams = {name: faults(name) for name in variants}
     groups = [[plan(*story)[0]] for story in stories]
-    for names in _turns(rng, sorted(variants), told, periods - len(stories)):
+    stopping = {name for name, variant in variants.items() if f"{name}:{variant}" in STOP_ALL}
+    for names in _turns(rng, sorted(variants), stopping, told, periods - len(stories)):
         groups.append([next(streams[name]) for name in names])
     period_ns = (last_ns - first_ns) // periods
     steps = (
@@ -81,22 +85,27 @@ def _stories(variants: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
 
 
 def _turns(
-    rng: Random, names: Sequence[str], told: Mapping[str, int], periods: int
+    rng: Random, names: Sequence[str], stopping: Set[str], told: Mapping[str, int], periods: int
 ) -> Iterator[list[str]]:
     """Yields the nemeses of each period after the stories.
 
     Nemeses without a fault come first, each in its own period if there are enough periods. Then
-    periods with one fault alternate with periods with several faults.
+    periods with one fault alternate with periods with several faults. The nemeses ``stopping``
+    share a period only if there are too few periods.
     """
     alone, together = Counter(told), Counter[str]()
     size = 0
     for left in range(periods, 0, -1):
         without = [it for it in names if not alone[it] + together[it]]
         overlap = size == 1 and not 0 < len(without) < left
-        size = rng.randint(2, min(len(names), MOST_AT_ONCE)) if overlap else 1
+        most = min(len(names) - len(stopping), MOST_AT_ONCE)
+        size = rng.randint(2, most) if overlap and most > 1 else 1
         size = max(size, math.ceil(len(without) / left))
         turns = alone if size == 1 else together
-        order = sorted(names, key=lambda it: (it not in without, turns[it], rng.random()))
+        last = stopping if size > 1 else set()
+        order = sorted(
+            names, key=lambda it: (it not in without, it in last, turns[it], rng.random())
+        )
         turns.update(order[:size])
         yield order[:size]
 

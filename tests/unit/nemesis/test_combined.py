@@ -95,6 +95,13 @@ def test_two_nemeses_have_as_many_faults_as_each_alone(load_s, seed):
         assert together.count(name) >= len(schedule([name], load_s, seed))
 
 
+@given(st.sampled_from(["kill", "pause", "power"]), st.integers(12, 100), seeds)
+def test_no_fault_overlaps_one_that_stops_all_servers(kind, load_s, seed):
+    steps = schedule([f"{kind}:all", "partition:one", "clock"], load_s, seed)
+    kinds = [{it.fault.kind for it in period} for period in periods(steps)]
+    assert all(it == {kind} for it in kinds if kind in it)
+
+
 def test_brutal_nemeses_act_independently():
     together = schedule(["partition", "kill"], 30, intensity="brutal")
     alone = [
