@@ -1,0 +1,36 @@
+"""Tests that the benchmarks of the checker work. They do not test any times."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from benchmarks.checker import files, long_histories
+from harness.checker.checks.linearizability import judge_all
+from harness.checker.models.registry import parse_model
+from harness.checker.search.limits import Budget
+from harness.core.protocols import Limits
+from harness.histories.formats import read_history
+
+
+@pytest.mark.parametrize("shape", long_histories.SHAPES)
+@pytest.mark.parametrize("format", long_histories.FORMATS)
+def test_only_the_variants_with_wrong_reads_are_violations(
+    format: str, shape: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(long_histories, "_BATCH", 100)
+    paths = {variant: tmp_path / variant for variant in long_histories.VARIANTS}
+    long_histories.write(paths, format, long_histories.SHAPES[shape], 300)
+    for variant, path in paths.items():
+        history = read_history(path).history
+        judged = judge_all(history, parse_model("cas-register"), Budget(Limits()), "auto")
+        assert len(history) == 300
+        assert any(it.culprit for it in judged) == (variant != long_histories.CORRECT)
+
+
+def test_the_whole_command_is_measured(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    only = ["--only", "edn · 5 values", "--only", "correct"]
+    assert files.main(["--operations", "300", "--keep", str(tmp_path), *only]) == 0
+    assert "| edn · 5 values · 300 ops · correct | " in capsys.readouterr().out
+    assert [path.name for path in tmp_path.iterdir()] == ["edn-5-values-300-correct.edn"]
