@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import csv
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,20 +24,26 @@ class Family:
         model: the model that the histories are checked against.
         make: creates the histories. It runs in the process that measures.
         long: whether ``--quick`` leaves the family out.
+        files: the files with the histories. If there are any, our checker reads them.
     """
 
     name: str
     model: str
     make: Callable[[], list[History]]
     long: bool = False
+    files: Sequence[Path] = ()
 
 
-def families(recorded: Path | None) -> Iterator[Family]:
+def families(recorded: Path | None, porcupine: Path | None) -> Iterator[Family]:
     """Yields all families, first those with correct results, then those with one wrong result.
 
-    If the folder ``recorded`` is given, the families of its recorded histories come before all
-    others.
+    Recorded histories come before all others. They are those in the folder ``recorded``, and the
+    test data in the checkout ``porcupine``.
     """
+    if porcupine is not None:
+        for part, model in (("jepsen", "cas-register:failed_cas=observed"), ("kv", "kv-append")):
+            paths = sorted((porcupine / "test_data" / part).iterdir())
+            yield _read(f"Porcupine's {part}", model, [it for it in paths if it.stat().st_size])
     if recorded is not None:
         yield from _recorded(recorded)
     for lies in (False, True):
@@ -125,8 +131,13 @@ def _recorded(folder: Path) -> Iterator[Family]:
             if row["linearizable"] in ("yes", "no"):
                 groups[Path(row["file"]).parts[0], row["model"]].append(folder / row["file"])
     for (part, model), paths in groups.items():
+        yield _read(part, model, paths)
 
-        def make(paths: list[Path] = paths) -> list[History]:
-            return [read_history(path).history for path in paths]
 
-        yield Family(f"recorded, {part} × {len(paths)}", model, make)
+def _read(words: str, model: str, paths: Sequence[Path]) -> Family:
+    return Family(
+        f"recorded, {words} × {len(paths)}",
+        model,
+        lambda: [read_history(path).history for path in paths],
+        files=paths,
+    )
