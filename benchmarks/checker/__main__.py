@@ -11,7 +11,8 @@ machines, but the times are not.
 
 The whole check is the time from the loaded history to the verdict, without an explanation. The
 fastest of several repetitions counts. Porcupine is measured in the same way, and its factor
-compares it with our whole check. It needs Go, and may use 4 GiB of memory.
+compares it with our whole check. It needs Go, and may use 4 GiB of memory. Our memory is a
+lower bound, because a check can reuse memory that the reader has freed.
 
 ``auto`` is the default engine. The exit code is 1 if two checkers disagree or if one crashes.
 """
@@ -111,12 +112,11 @@ def _against(ours: Measured | str, theirs: Measured | str) -> tuple[str, float |
 
 def _summary(ratios: dict[str, float]) -> str:
     names = sorted(ratios, key=ratios.__getitem__)
-    slower = [f"{name} ({_ratio(ratios[name])})" for name in names if ratios[name] < 1]
+    slower = [f"\n- {name}: {_ratio(ratios[name])}" for name in names if ratios[name] < 1]
     return (
         f"The lowest ratio is {_ratio(ratios[names[0]])} ({names[0]}). We are slower in "
-        f"{len(slower)} of the {len(names)} families that Porcupine decided"
-        + (f": {'; '.join(slower)}." if slower else ".")
-    )
+        f"{len(slower)} of the {len(names)} families that Porcupine decided."
+    ) + "".join(slower)
 
 
 def _agree(found: Sequence[Measured]) -> bool:

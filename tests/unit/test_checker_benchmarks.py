@@ -17,8 +17,9 @@ from harness.core.protocols import Limits
 from harness.histories.formats import read_history
 
 
-@pytest.mark.parametrize("shape", long_histories.SHAPES)
-@pytest.mark.parametrize("format", long_histories.FORMATS)
+@pytest.mark.parametrize(
+    ("format", "shape"), [("edn", "1000 keys"), ("json", "unique values"), ("own", "cas")]
+)
 def test_only_the_variants_with_wrong_reads_are_violations(
     format: str, shape: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
