@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from harness.core.columns import between, having
 from harness.core.faults import FaultRecord
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
@@ -125,7 +126,7 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
     if len(anomaly.operations) < 2 and not anomaly.lane and not anomaly.legal:
         return None
     wanted = {index: place for place, index in enumerate(anomaly.operations)}
-    chosen = [item for item in record.history.operations if item.index in wanted]
+    chosen = [*having(record.history.operations, "index", wanted.keys())]
     if not chosen:
         return None
     chosen.sort(key=lambda item: wanted[item.index])
@@ -169,7 +170,7 @@ def lacking(record: RunRecord, read: Operation) -> int:
     """
     if not isinstance(read.result, tuple):
         return 0
-    calls = [it for it in record.history.operations if it.call.key == read.call.key]
+    calls = having(record.history.operations, "key", [read.call.key])
     if {it.call.f for it in calls} - {"add", "append", "read"}:
         return 0
     before = {
@@ -227,14 +228,8 @@ def _context(
     if key is None:
         return (), 0
     start, end = window
-    beside = [
-        item
-        for item in record.history.operations
-        if item.call.key == key
-        and item.index not in wanted
-        and item.start <= end
-        and (item.end is not None and item.end >= start)
-    ]
+    during = between(between(record.history.operations, "start", high=end), "end", low=start)
+    beside = having(having(during, "key", [key]), "index", wanted, not_=True)
     shown = tuple(ShownOperation(item, None) for item in beside[:CONTEXT_LIMIT])
     return shown, len(beside) - len(shown)
 

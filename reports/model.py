@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.checker.explain.causes import causes
 from harness.checker.explain.circumstances import circumstances, culprit_of
-from harness.core.faults import FaultRecord
+from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
@@ -152,9 +152,7 @@ def build(run: RunRecord | Report) -> Report:
         return run
     failed_check, anomaly, others = _pick(run.results)
     operations = run.history.operations
-    during = (
-        History([item for item in operations if fault.in_force(item.start)]) for fault in run.faults
-    )
+    during = (History(called_during(operations, [fault])) for fault in run.faults)
     proven = [fault for fault in run.faults if fault.took_effect.holds]
     found = () if anomaly is None else (*map(clean, causes(run, anomaly)), *_needed_faults(run))
     return Report(
@@ -168,7 +166,7 @@ def build(run: RunRecord | Report) -> Report:
             FaultView(fault, Counts(*called.outcomes()))
             for fault, called in zip(run.faults, during, strict=True)
         ),
-        tested=sum(any(fault.in_force(item.start) for fault in proven) for item in operations),
+        tested=len(called_during(operations, proven)),
         failed_check=failed_check,
         anomaly=anomaly,
         others=others,

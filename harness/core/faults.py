@@ -6,9 +6,11 @@ begins, and the record names these nodes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from harness.core.columns import called_within
+from harness.core.operations import Operation
 from harness.core.values import Value
 
 
@@ -131,6 +133,14 @@ class FaultRecord:
         """Whether the fault had begun at ``at_ns`` and had not ended."""
         began = self.began_ns is not None and self.began_ns <= at_ns
         return began and (self.ended_ns is None or at_ns < self.ended_ns)
+
+
+def called_during(
+    operations: Sequence[Operation], faults: Iterable[FaultRecord]
+) -> Sequence[Operation]:
+    """The operations that were called while one of the faults was in force."""
+    spans = [(it.began_ns, it.ended_ns) for it in faults if it.began_ns is not None]
+    return called_within(operations, spans)
 
 
 def _names(data: Value) -> tuple[str, ...]:

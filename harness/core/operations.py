@@ -6,9 +6,11 @@ at which another one is called, the two are concurrent.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from abc import abstractmethod
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from itertools import repeat
 from typing import TypeAlias
 
 from harness.core.record import record
@@ -194,6 +196,12 @@ class Operation:
                 return f"{call.f} {show(call.value)}"
 
 
+def written(operation: Operation) -> Value:
+    """The value that a write or a compare-and-set writes."""
+    value = operation.call.value
+    return value[-1] if operation.call.f == "cas" and value and isinstance(value, tuple) else value
+
+
 _UNANSWERED = Completion(Outcome.INFO, error="no completion recorded")
 
 
@@ -232,6 +240,20 @@ class Versions:
     found: int | str | None = None
 
 
+class Compact(Sequence[Operation]):
+    """Operations that are not kept as Python objects (:class:`harness.core.columns.Columns`)."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def forms(self) -> tuple[Sequence[Operation], Sequence[int]]:
+        """The first operation of each form, and the number of operations of each form."""
+
+    @abstractmethod
+    def until_ns(self) -> int:
+        """The time of the last event."""
+
+
 @dataclass(frozen=True, slots=True)
 class History:
     """Operations in order of invocation.
@@ -265,16 +287,24 @@ class History:
     def called(self) -> Mapping[str, int]:
         """The functions that were called, each with the event index of its first call."""
         first: dict[str, int] = {}
-        for operation in self.operations:
+        for operation, _ in self._counted():
             first.setdefault(operation.call.f, operation.index)
         return first
 
     def outcomes(self) -> tuple[int, int, int]:
         """The number of operations that were OK, FAIL and INFO."""
-        ok = sum(operation.outcome is Outcome.OK for operation in self.operations)
-        fail = sum(operation.outcome is Outcome.FAIL for operation in self.operations)
+        ok = sum(count for it, count in self._counted() if it.outcome is Outcome.OK)
+        fail = sum(count for it, count in self._counted() if it.outcome is Outcome.FAIL)
         return ok, fail, len(self.operations) - ok - fail
 
     def until_ns(self) -> int:
         """The time of the last event. 0 for an empty history."""
+        if isinstance(self.operations, Compact):
+            return self.operations.until_ns()
         return max((item.end or item.start for item in self.operations), default=0)
+
+    def _counted(self) -> Iterable[tuple[Operation, int]]:
+        """Operations, each with the number of operations that it stands for."""
+        if isinstance(self.operations, Compact):
+            return zip(*self.operations.forms(), strict=True)
+        return zip(self.operations, repeat(1))

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Literal, TypeAlias
 
+from harness.core.columns import samples
 from harness.core.operations import ANSWERED, Call, History, Operation
 from harness.core.values import Value, freeze
 
@@ -48,15 +49,16 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
     """
     if not _NEED_NUMBERS.isdisjoint(history.called()):
         return with_numbers(history)
-    arguments = _notations(_argument(item.call) for item in history.operations)
-    results = _notations(item.result for item in history.operations if item.call.f in ANSWERED)
+    forms = samples(history.operations)
+    arguments = _notations(_argument(item.call) for item in forms)
+    results = _notations(item.result for item in forms if item.call.f in ANSWERED)
     wanted, found = next(arguments, None), next(results, None)
     if wanted is None or found is None or wanted == found:
         return history
     if any(other != wanted for other in arguments) or any(other != found for other in results):
         return history
-    if any(item.call.f == "append" for item in history.operations) and any(
-        isinstance(item.result, str) for item in history.operations if item.call.f in ANSWERED
+    if any(item.call.f == "append" for item in forms) and any(
+        isinstance(item.result, str) for item in forms if item.call.f in ANSWERED
     ):
         return history
     operations = [_with_notation(item, wanted) for item in history.operations]
@@ -73,7 +75,7 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
 
 def with_numbers(history: History) -> History:
     """Replaces all texts of numbers by the numbers."""
-    values = (value for it in history.operations for value in (it.call.value, it.result))
+    values = (value for it in samples(history.operations) for value in (it.call.value, it.result))
     if "text" not in _notations(values):
         return history
     operations = [

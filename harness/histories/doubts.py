@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
+from harness.core.columns import of_form, samples
 from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
 from harness.core.values import Value
@@ -60,9 +61,7 @@ def doubts(
         yield Doubt(tied, "If they did, remove the times.", history.untied)
     if format.startswith("jepsen-log"):
         return
-    if _EXPIRES.search(text.content) or (
-        table and any(re.fullmatch(_EXPIRY, name.lower()) for name in column_names(text))
-    ):
+    if may_expire(column_names(text) if table else (), text.content):
         yield _expiry(with_known_functions(history))
     if _is_emptied(history.operations):
         advice = "If they are, pass --model fifo-queue. Otherwise, name them write and read."
@@ -92,6 +91,12 @@ def doubts(
         advice = "If it is, name the function `add`. Otherwise, name the field `result`."
         other = replace(history, operations=ones)
         yield Doubt("the value of an increment is its amount", advice, other, unlikely=True)
+
+
+def may_expire(names: Iterable[str], content: str) -> bool:
+    """Whether one of these fields, or a field in a text, may say when a value expires."""
+    named = any(re.fullmatch(_EXPIRY, it.lower()) for it in names)
+    return named or bool(_EXPIRES.search(content))
 
 
 def _meanings(
@@ -127,7 +132,7 @@ def _with_amounts_of_one(operations: Sequence[Operation]) -> list[Operation]:
 
     Results of one counter are different, and most of them follow another one.
     """
-    calls = [it.call for it in operations if usual_name(it.call.f) == "increment"]
+    calls = [it.call for it in of_form(operations, lambda it: usual_name(it.call.f) == "increment")]
     numbers = [(it.key, it.value) for it in calls if isinstance(it.value, int)]
     known = {*numbers}
     following = sum((key, number - 1) in known for key, number in numbers)
@@ -141,10 +146,13 @@ def _with_amounts_of_one(operations: Sequence[Operation]) -> list[Operation]:
 
 def _is_emptied(operations: Sequence[Operation]) -> bool:
     """Whether several values were put, and gets returned each of them once and then nothing."""
-    done = [it for it in operations if it.outcome is Outcome.OK]
+    done = of_form(operations, lambda it: it.outcome is Outcome.OK)
+    found = of_form(done, lambda it: it.call.f == "get" and it.result is not None)
+    if not found or len(found) != len(of_form(done, lambda it: it.call.f == "put")):
+        return False
     put = Counter((it.call.key, it.call.value) for it in done if it.call.f == "put")
     gets = [it for it in done if it.call.f == "get"]
-    taken = Counter((it.call.key, it.result) for it in gets if it.result is not None)
+    taken = Counter((it.call.key, it.result) for it in found)
     # If each get follows its put, this is a register that has lost its last value.
     waited = any(
         one.call.f == two.call.f == "put" and one.call.key == two.call.key
@@ -155,8 +163,8 @@ def _is_emptied(operations: Sequence[Operation]) -> bool:
 
 def _with_names_of_locks(operations: Sequence[Operation]) -> list[Operation]:
     """The operations if their values name the locks. Empty if the values may name the clients."""
-    locking = (usual_name(it.call.f) in ("acquire", "release") for it in operations)
-    if not all(locking) or any(it.call.key is not None for it in operations):
+    locking = (usual_name(it.call.f) in ("acquire", "release") for it in samples(operations))
+    if not all(locking) or any(it.call.key is not None for it in samples(operations)):
         return []
     pairs = {(it.process, it.call.value) for it in operations if isinstance(it.call.value, str)}
     if len(pairs) in (len({it for it, _ in pairs}), len({it for _, it in pairs})):

@@ -9,7 +9,7 @@ import unicodedata
 _UTF_16 = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
 _SAMPLE = 1000
 _ESCAPED = re.compile(r"(?<!\\)(?:\\\\)*\\u(?!00[0-7]|[dD][89a-fA-F])([0-9a-fA-F]{4})")
-_ESCAPED_ACCENT = b"\\u03"
+ESCAPED_ACCENT = b"\\u03"
 """How the escapes of separate accents begin in JSON and EDN."""
 _WORD = re.compile(r'[^\s"]+')
 
@@ -45,13 +45,13 @@ def with_composed_letters(raw: bytes) -> tuple[bytes, str | None]:
     text contains both forms of a word, the second item of the result is a warning. Otherwise the
     text stays as it is.
     """
-    if raw.isascii() and _ESCAPED_ACCENT not in raw:
+    if raw.isascii() and ESCAPED_ACCENT not in raw:
         return raw, None
     try:
         content = raw.decode()
     except UnicodeDecodeError:  # The reader of the format reports this.
         return raw, None
-    if _ESCAPED_ACCENT in raw:
+    if ESCAPED_ACCENT in raw:
         content = _ESCAPED.sub(_unescaped, content)
     if unicodedata.is_normalized("NFC", content):
         return raw, None

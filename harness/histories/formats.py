@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from codecs import BOM_UTF8
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
+from io import BytesIO
 from pathlib import Path
+from typing import BinaryIO
 
 from harness.core.errors import FormatError, UsageError
 from harness.core.gc_control import gc_disabled
+from harness.core.native import COMPILED
 from harness.core.operations import History
+from harness.histories.compiled_reader import Syntax, read_own, read_plain
 from harness.histories.csv_history import is_table, read_csv
 from harness.histories.doubts import Doubt, doubts
 from harness.histories.edn import Text
@@ -21,7 +26,7 @@ from harness.histories.json_history import read_json
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.other_files import describe_binary, describe_text
-from harness.histories.source import find_history, read_bytes
+from harness.histories.source import find_history, opened, read_bytes
 
 _KEYED = {"": None, ":keyed": True, ":plain": False}
 """Suffix of a format name → whether values are ``[key value]``.
@@ -30,6 +35,15 @@ None means that this is decided by looking at the events.
 """
 _EXTERNAL = tuple(f"{name}{how}" for name in ("edn", "json", "csv", "jepsen-log") for how in _KEYED)
 FORMATS = ("auto", "jsonl", *_EXTERNAL, "porcupine-kv")
+_SYNTAX: Mapping[str, Syntax] = {
+    "edn": "edn",
+    "porcupine-kv": "edn",
+    "json": "json",
+    "jepsen-log": "jepsen-log",
+}
+"""The formats of other tools that the compiled core reads, each with its syntax."""
+_HEAD_BYTES = 4096
+"""The compiled core gets a file only if this much of it shows the syntax."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +79,55 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
         return _with_warning(recorded, words)
-    raw = read_bytes(path)
+    with opened(path) as file:
+        if COMPILED is not None and (plain := _read_compiled(file, path, format)):
+            return plain
+        file.seek(0)
+        return read_in_python(file.read(), path, format)
+
+
+def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
+    """Reads a file with the compiled core. None if it is not plain."""
+    start = len(BOM_UTF8) if file.read(len(BOM_UTF8)) == BOM_UTF8 else 0
+    file.seek(start)
+    head = file.read(_HEAD_BYTES)
+    file.seek(start)
+    if format == "jsonl" or (format == "auto" and _OWN_HEADER.match(head)):
+        own = read_own(file, str(path))
+        return own and Recorded("jsonl", *own)
+    text = Text(head.decode(errors="replace"), str(path))
+    try:
+        syntax = _SYNTAX.get((recognise(text) if format == "auto" else format).partition(":")[0])
+    except FormatError:
+        return None
+    first = OPERATION.match(text.content) if syntax == "jepsen-log" else None
+    sample: list[Recorded] = []
+
+    def interpret(raw: bytes) -> History:
+        sample.append(read_in_python(raw, path, format))
+        return sample[0].history
+
+    prefix = (first["head"] or "").encode() if first else b""
+    plain = syntax and read_plain(file, syntax, interpret, prefix)
+    if plain is None or _SYNTAX.get((known := sample[0].format).partition(":")[0]) != syntax:
+        return None
+    content = file.getvalue() if plain.repeats and isinstance(file, BytesIO) else None
+
+    def readings() -> Iterable[Doubt]:
+        # The text matters only if it has equal lines.
+        raw = (content or read_bytes(path)) if plain.repeats else b""
+        whole = Text(as_utf8(raw).decode(), str(path))
+        return doubts(whole, known, plain.history, partial(_read, format=known))
+
+    return Recorded(known, Header(), plain.history, readings)
+
+
+def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
+    """Reads the content of a file without the compiled core. This defines what histories mean.
+
+    Raises:
+        FormatError: see :func:`read_history`.
+    """
     if other := describe_binary(raw):
         raise FormatError(f"{path}:1:1: expected a history, but {other}")
     raw, merged = with_composed_letters(as_utf8(raw))

@@ -7,10 +7,11 @@ Maelstrom adds to a set with ``broadcast``.
 from __future__ import annotations
 
 import re
-from collections.abc import Set
+from collections.abc import Sequence, Set
 from dataclasses import replace
 from functools import lru_cache
 
+from harness.core.columns import Columns, of_form, samples
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.fences import with_tokens
@@ -62,13 +63,7 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
         f"{old} counts as {new}{' of the negative number' if _subtracts(old) else ''}"
         for old, new in names.items()
     )
-    subtracting = {*filter(_subtracts, names)}
-    amounts = (it.call.value for it in history.operations if it.call.f in subtracting)
-    signed = all(isinstance(it, int) and it < 0 for it in amounts)
-    operations = [
-        _renamed(item, names[item.call.f], signed=signed) if item.call.f in names else item
-        for item in history.operations
-    ]
+    operations = _all_renamed(history.operations, names)
     warnings = [*history.warnings, words]
     if "create" in names:
         warnings.append("it is not judged whether a key existed before its create")
@@ -76,6 +71,22 @@ def with_known_functions(history: History, known: Set[str] | None = None) -> His
         operations, assumed = with_tokens(operations)
         warnings += assumed
     return replace(history, operations=operations, warnings=tuple(warnings))
+
+
+def _all_renamed(operations: Sequence[Operation], names: dict[str, str]) -> Sequence[Operation]:
+    subtracting = {*filter(_subtracts, names)}
+    amounts = (it.call.value for it in of_form(operations, lambda it: it.call.f in subtracting))
+    signed = all(isinstance(it, int) and it < 0 for it in amounts)
+
+    def renamed(it: Operation) -> Operation:
+        return _renamed(it, names[it.call.f], signed=signed) if it.call.f in names else it
+
+    if isinstance(operations, Columns) and operations.objects is None and not subtracting:
+        # Usually only the names change.
+        columns = Columns(operations.rows.renamed(names))
+        if samples(columns) == [*map(renamed, samples(operations))]:
+            return columns
+    return [*map(renamed, operations)]
 
 
 def _name(f: str, history: History, known: Set[str] | None) -> str:
@@ -126,13 +137,13 @@ def _replaces(f: str, history: History) -> bool:
 
 def _takes_numbers(f: str, history: History) -> bool:
     """Whether all arguments of a function are whole numbers or missing."""
-    values = (item.call.value for item in history.operations if item.call.f == f)
+    values = (item.call.value for item in samples(history.operations) if item.call.f == f)
     return all(value is None or type(value) is int for value in values)
 
 
 def _takes_pairs(f: str, history: History) -> bool:
     """Whether all arguments of a function are pairs, such as ``[old new]``."""
-    values = (item.call.value for item in history.operations if item.call.f == f)
+    values = (item.call.value for item in samples(history.operations) if item.call.f == f)
     return all(isinstance(value, tuple) and len(value) == 2 for value in values)
 
 
@@ -141,8 +152,9 @@ def _sets_what_reads_return(history: History) -> bool:
 
     It may also be another function, such as adding an element to a set, or setting a bit.
     """
-    reads = [item.result for item in history.operations if item.call.f in ("read", "get")]
-    values = (item.call.value for item in history.operations if item.call.f == "set")
+    operations = samples(history.operations)
+    reads = [item.result for item in operations if item.call.f in ("read", "get")]
+    values = (item.call.value for item in operations if item.call.f == "set")
     counts = any(usual_name(f) == "increment" or _subtracts(f) for f in history.called())
     return (counts or bool(reads)) and (any(map(_is_list, values)) or not any(map(_is_list, reads)))
 

@@ -232,12 +232,17 @@ def _pairs(events: Sequence[Entry], warnings: list[str]) -> tuple[list[int], lis
             unknown[call.process] = call
     if again:
         call, before = again[0]
-        more = f" ({len(again) - 1} more calls like this)" if len(again) > 1 else ""
-        warnings.append(
-            f"process {call.process} calls again (event {call.index}) while the outcome of its "
-            f"{before.f} (event {before.index}) is unknown, so that may still take effect{more}"
-        )
+        warnings.append(calls_again(call.process, call.index, before.f, before.index, len(again)))
     return called, ended
+
+
+def calls_again(process: object, index: int | None, f: str, before: int | None, count: int) -> str:
+    """The warning about ``count`` calls after an unknown outcome. It names the first of them."""
+    more = f" ({count - 1} more calls like this)" if count > 1 else ""
+    return (
+        f"process {process} calls again (event {index}) while the outcome of its "
+        f"{f} (event {before}) is unknown, so that may still take effect{more}"
+    )
 
 
 def process_numbers(

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from importlib import import_module
+from io import BytesIO
 from pathlib import Path
+from typing import BinaryIO
 
 from harness.core.errors import FormatError, UsageError
 
@@ -24,6 +28,25 @@ _COMPRESSED = {
     b"BZh": "bz2",
 }
 """The first bytes of compressed files, with the module whose ``decompress`` reads them."""
+
+
+@contextmanager
+def opened(path: Path) -> Iterator[BinaryIO]:
+    """The content of a file or pipe, decompressed. It can be read several times.
+
+    Raises:
+        UsageError: the path cannot be read.
+        FormatError: the compressed data is damaged.
+    """
+    try:
+        if path != STANDARD_INPUT and path.is_file():
+            with path.open("rb") as file:
+                if not file.peek().startswith(tuple(_COMPRESSED)):
+                    yield file
+                    return
+        yield BytesIO(read_bytes(path))
+    except OSError as error:
+        raise UsageError(f"{path}: {error.strerror}") from error
 
 
 def read_bytes(path: Path) -> bytes:

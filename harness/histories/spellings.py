@@ -13,10 +13,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from harness.core.operations import History, Operation, Outcome
+from harness.core.columns import of_form, samples, unwritten
+from harness.core.operations import History, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
 from harness.histories.statuses import Status, status_of
-from harness.histories.versions import written
 
 _READS = frozenset({"read", "get", "dequeue"})
 
@@ -37,11 +37,15 @@ _DECODERS: Mapping[str, Callable[[Any], Any]] = {
 
 def with_plain_results(history: History) -> History:
     """Replaces words for nil and for errors, and decodes results if all of them are encoded."""
-    reads = [it for it in history.operations if it.call.f in _READS and it.outcome is Outcome.OK]
-    changes = [it for it in history.operations if it.call.f not in _READS]
+    reads = of_form(history.operations, lambda it: it.call.f in _READS and it.outcome is Outcome.OK)
+    changes = of_form(history.operations, lambda it: it.call.f not in _READS)
+    collects = any(it.call.f in ("add", "append") for it in samples(changes))
+    # These conditions only save time.
+    spelled = of_form(reads, lambda it: _may_be_spelled(it.result, collects=collects))
+    if not spelled or not unwritten(spelled, changes):
+        return history
     given = {written(it) for it in changes} - {None}
     results = {it.result for it in reads} - {None, ""}
-    collects = any(it.call.f in ("add", "append") for it in changes)
     plain: dict[Value, Value] = {}
     errors: set[Value] = set()
     for result in results - given:
@@ -69,6 +73,13 @@ def with_plain_results(history: History) -> History:
 
     operations = [changed(it) if it.call.f in _READS else it for it in history.operations]
     return replace(history, operations=operations, warnings=(*history.warnings, *warnings))
+
+
+def _may_be_spelled(result: Value, *, collects: bool) -> bool:
+    """Whether a result of this form may stand for another value."""
+    if isinstance(result, tuple):
+        return isinstance(result[0], tuple) if result else not collects
+    return isinstance(result, str) or result is False
 
 
 def _decodings(results: Set[Value], given: Set[Value]) -> Iterator[tuple[str, dict[Value, Value]]]:

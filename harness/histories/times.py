@@ -58,8 +58,13 @@ def checked_instants(
             raise EventError(place, words)
         latest[process] = instant
         found.append(instant)
-    warnings.append(f"the {what} of events go back: events are sorted as if they had one clock")
+    warnings.append(goes_back(what))
     return found
+
+
+def goes_back(what: str) -> str:
+    """The warning that the times or the indexes of events are not in order."""
+    return f"the {what} of events go back: events are sorted as if they had one clock"
 
 
 def ordered(
@@ -99,7 +104,7 @@ def with_nanoseconds(
     if len(numbers) < len(times):
         times = [_number(time) if isinstance(time, str) else time for time in times]
         numbers = [time for time in times if isinstance(time, int | float)]
-    unit, scale, since = _unit(numbers)
+    scale, warning = unit_of(numbers)
     found: list[Entry] = []
     for entry, time in zip(entries, times, strict=True):
         match time:
@@ -113,7 +118,7 @@ def with_nanoseconds(
                 words = "a number" if numbers else "a number or an ISO 8601 text"
                 raise text.error(entry.at, f"expected {words} as time, found {time!r}"[:200])
         found.append(entry.numbered(entry.index, instant))
-    return found, [f"times are taken as {unit}{since}"] if numbers else []
+    return found, [warning] if numbers else []
 
 
 def _number(time: str) -> object:
@@ -123,20 +128,17 @@ def _number(time: str) -> object:
     return time
 
 
-def _unit(numbers: Sequence[int | float]) -> tuple[str, int, str]:
-    """Guesses the unit of times. Returns its name, its length in nanoseconds, and a phrase.
-
-    The phrase is " since 1970" if the times count from then, otherwise it is empty.
-    """
+def unit_of(numbers: Sequence[int | float]) -> tuple[int, str]:
+    """Guesses the unit of times. Returns its length in nanoseconds, and a warning that names it."""
     if numbers:
         first, last = min(numbers), max(numbers)
         low, high = _SINCE_1970_S
         for unit, scale in _UNITS:
             in_second = 10**9 // scale
             if low * in_second <= first <= high * in_second and last - first <= _DAY_S * in_second:
-                return unit, scale, " since 1970"
+                return scale, f"times are taken as {unit} since 1970"
     name, scale = _UNITS[0 if any(isinstance(it, float) for it in numbers) else -1]
-    return name, scale, ""
+    return scale, f"times are taken as {name}"
 
 
 def _iso(time: str) -> int | None:

@@ -16,7 +16,7 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import Any, TypeAlias, TypeGuard
 
-from harness.core.operations import MISMATCH, Call, Operation, Outcome, Versions
+from harness.core.operations import MISMATCH, Call, Operation, Outcome, Versions, written
 from harness.core.record import record
 from harness.core.values import Record, Value
 from harness.histories.entry import Entry
@@ -140,6 +140,13 @@ def value_place(arguments: Sequence[tuple[str, Value]], reads: Sequence[Value]) 
     return max(scores)[-1] if scores else None
 
 
+def may_have_versions(operations: Sequence[Operation]) -> bool:
+    """Whether :func:`value_place` has to look at all values of a history with such operations."""
+    return all(it.call.f in _READS | _WRITES for it in operations) and any(
+        it.call.f in _READS and _is_pair(it.result) for it in operations
+    )
+
+
 def _goes_back(one: Value, two: Value) -> bool:
     return isinstance(one, int) and isinstance(two, int) and one > two
 
@@ -170,12 +177,6 @@ def cas_as_writes(operations: list[Operation], noted: dict[int, Noted]) -> list[
 
 def _is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
     return isinstance(value, tuple) and len(value) == 2
-
-
-def written(operation: Operation) -> Value:
-    """The value that a write or a compare-and-set writes."""
-    value = operation.call.value
-    return value[-1] if operation.call.f == "cas" and isinstance(value, tuple) else value
 
 
 def interpret_versions(

@@ -17,12 +17,14 @@ from harness.checker.checks.versions import UNCLEAR, VersionCheck
 from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
+from harness.core.columns import distinct, of_form, samples
 from harness.core.errors import UsageError
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending, RunRecord
 from harness.core.text_numbers import with_equal_numbers, with_numbers
+from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
 from harness.histories.doubts import Doubt
 from harness.histories.function_names import with_known_functions
@@ -230,7 +232,9 @@ def _not_judged(
     """Warnings about what the checks leave out. ``sums`` results of increments are checked."""
     for unclear in filter(None, (it.figures.get(UNCLEAR) for it in results)):
         yield f"conditions that may count differently from the answers are not judged: {unclear}"
-    keys = {it.call.key for it in history.operations}
+    keys: set[Value] = set()
+    if len({type(it.call.key) for it in samples(history.operations)}) > 1:
+        keys = {it.call.key for it in distinct(history.operations, "key")}
     if both := sorted(it for it in keys if isinstance(it, int) and str(it) in keys):
         yield f'the keys {both[0]} and "{both[0]}" count as different objects'
     if left := len(history.sums) - sums:
@@ -253,11 +257,17 @@ def _further_checks(history: History, model: str | None) -> list[Checker]:
     semaphore, so the results of its acquires are no fencing tokens.
     """
     checks: list[Checker] = [VersionCheck()] if history.versions else []
-    if any(it.position is not None for it in history.operations):
+    forms = samples(history.operations)
+    if any(it.position is not None for it in forms):
         checks.append(RevisionCheck())
-    acquires = [it for it in history.operations if it.call.f == "acquire"]
-    tokens = [it.result for it in acquires if it.outcome is Outcome.OK]
-    named = all(it.call.value is not None for it in history.operations if it.call.f == "release")
-    if model != "semaphore" and len(tokens) > 1 and all(type(it) is int for it in tokens):
+    held = of_form(
+        history.operations, lambda it: it.call.f == "acquire" and it.outcome is Outcome.OK
+    )
+    named = all(it.call.value is not None for it in forms if it.call.f == "release")
+    if (
+        model != "semaphore"
+        and len(held) > 1
+        and all(type(it.result) is int for it in samples(held))
+    ):
         checks.append(LeaseCheck() if model == "lease" or not named else LockCheck())
     return checks

@@ -14,6 +14,7 @@ from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.checks.results import counted
 from harness.checker.explain.headline import headline
 from harness.core.campaign import RunSummary, Suite
+from harness.core.columns import samples
 from harness.core.errors import HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.operations import History
@@ -137,12 +138,12 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     ok, failed, _ = history.outcomes()
     missing = result.reason if ok else nothing_succeeded(len(history))
     legal = ok or (model_given and failed == len(history))
-    if ok and not model_given and (unread := no_read_answered(history.operations)):
+    if ok and not model_given and (unread := no_read_answered(samples(history.operations))):
         missing, legal = unread, False
     if result.verdict is Verdict.UNKNOWN or not legal:
         words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
-    doubt = nothing_compared(history.operations) if ok else "all of them were refused"
+    doubt = nothing_compared(samples(history.operations)) if ok else "all of them were refused"
     words = f"{result.reason}, but {doubt}" if doubt else result.reason
     return Ending.of(RunOutcome.PASSED, _capital(words))
 

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from harness.core.errors import HarnessError, UsageError
 from harness.core.faults import FaultRecord
+from harness.core.native import COMPILED
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
@@ -16,8 +17,10 @@ from harness.core.protocols import Evidence
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
 from harness.core.stored_formats import STORED
 from harness.core.text_numbers import with_equal_numbers
+from harness.histories.compiled_reader import read_own
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.source import opened
 from harness.store.codec import parse
 from harness.store.layout import (
     FAULTS,
@@ -36,7 +39,7 @@ from harness.store.layout import (
 )
 from harness.store.roles import roles_from_samples, roles_from_traces
 
-LOG_TAIL_BYTES = 1 << 20
+LOG_TAIL_BYTES = HEADER_BYTES = 1 << 20
 
 SILENT_S = 30.0
 """A run without a verdict counts as cut off if it has written nothing for this many seconds."""
@@ -189,10 +192,11 @@ def _must_be_run(folder: Path) -> None:
         raise UsageError(f"{folder}: not the folder of a run (it has no {PLAN})")
 
 
-def _content(path: Path) -> bytes | None:
-    """The bytes of a file. None if the run ended before it wrote the file."""
+def _content(path: Path, most: int = -1) -> bytes | None:
+    """The bytes of a file, or its first ones. None if the run ended before it wrote the file."""
     try:
-        return path.read_bytes()
+        with path.open("rb") as file:
+            return file.read(most)
     except FileNotFoundError:
         return None
     except OSError as error:
@@ -217,7 +221,11 @@ def _lines(path: Path, kind: type[T]) -> Iterator[T]:
 def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:
     """The history with its header. Without ``whole``, only the header is read."""
     path = folder / HISTORY
-    raw = _content(path)
+    if whole and COMPILED is not None and path.is_file():
+        with opened(path) as file:
+            if plain := read_own(file, str(path)):
+                return plain[0], with_equal_numbers(plain[1])
+    raw = _content(path, -1 if whole else HEADER_BYTES)
     if not raw:
         # A simulated run writes its history in large blocks, so a killed one may leave it empty.
         return Header(), History((), ("the run ended before any history was written",))

@@ -1,11 +1,15 @@
-//! `quorum_harness_native`: the searches of the linearizability checker.
+//! `quorum_harness_native`: reads histories, and checks whether they are linearizable.
 
 mod antichain;
 mod groups;
+mod history;
+mod judge;
 mod masks;
 mod methods;
+mod models;
 mod open_operations;
 mod problem;
+mod read;
 mod refute;
 mod steps;
 mod wgl;
@@ -18,7 +22,7 @@ use pyo3::prelude::*;
 
 /// The version of the interface to `harness.checker.search.native`, which must have the same
 /// number.
-const INTERFACE: u32 = 12;
+const INTERFACE: u32 = 13;
 
 /// Copies the numbers of a `harness.checker.search.problem.Problem`. Returns a ValueError if they
 /// are not consistent.
@@ -86,5 +90,8 @@ fn search(
 #[pymodule]
 fn quorum_harness_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("INTERFACE", INTERFACE)?;
+    module.add_class::<history::rows::Rows>()?;
+    module.add_class::<read::Recording>()?;
+    module.add_function(wrap_pyfunction!(judge::judge, module)?)?;
     module.add_function(wrap_pyfunction!(search, module)?)
 }

@@ -3,6 +3,7 @@
 
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Stands for a state, an event or a step that does not exist.
@@ -10,7 +11,7 @@ pub const NONE: u32 = u32::MAX;
 
 /// How the actions of a class treat the state. `harness.checker.models.model.Kind` has the same
 /// kinds with the same numbers, and explains them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Kind {
     Idle,
     Read,
@@ -134,15 +135,28 @@ const MAX_DENSE_CLASSES: usize = 64;
 /// configurations.
 const TICKS: u32 = 16_384;
 /// The time between two checks of the budget. A check takes Python's global lock.
-const CHECK_EVERY: Duration = Duration::from_millis(4);
+pub const CHECK_EVERY: Duration = Duration::from_millis(4);
+
+/// Computes the states after an action, from the state before it and from its class.
+pub type Transitions = Box<dyn FnMut(u32, u32) -> PyResult<Vec<u32>> + Send + Sync>;
+/// Returns an error if the search has to stop.
+pub type Budget = Box<dyn Fn() -> PyResult<()> + Send + Sync>;
+
+/// A budget that handles signals, and calls a Python function. It takes Python's global lock.
+pub fn python_budget(check: Arc<Py<PyAny>>) -> Budget {
+    Box::new(move || {
+        Python::attach(|py| {
+            py.check_signals()?;
+            check.bind(py).call0().map(drop)
+        })
+    })
+}
 
 /// What all methods of a search share: the transition table, filled on demand, and the time of the
 /// last check of the budget.
 pub struct Context {
-    /// The Python functions that a search calls: the model's transition table, and the budget's
-    /// check. Each call takes Python's global lock.
-    table: Py<PyAny>,
-    check_budget: Py<PyAny>,
+    transitions: Transitions,
+    budget: Budget,
     classes: usize,
     dense: Vec<Vec<Option<Next>>>,
     sparse: FxHashMap<(u32, u32), Next>,
@@ -153,10 +167,18 @@ pub struct Context {
 }
 
 impl Context {
+    /// A context that calls Python for the transitions and for the budget.
     pub fn new(table: Py<PyAny>, check_budget: Py<PyAny>, classes: usize) -> Self {
+        let transitions = Box::new(move |state: u32, cls: u32| {
+            Python::attach(|py| table.bind(py).call1((state, cls))?.extract())
+        });
+        Context::with(transitions, python_budget(Arc::new(check_budget)), classes)
+    }
+
+    pub fn with(transitions: Transitions, budget: Budget, classes: usize) -> Self {
         Context {
-            table,
-            check_budget,
+            transitions,
+            budget,
             classes,
             dense: Vec::new(),
             sparse: FxHashMap::default(),
@@ -196,8 +218,7 @@ impl Context {
 
     #[cold]
     fn ask(&mut self, state: u32, cls: u32) -> PyResult<Next> {
-        let after: Vec<u32> =
-            Python::attach(|py| self.table.bind(py).call1((state, cls))?.extract())?;
+        let after = (self.transitions)(state, cls)?;
         let next = match after[..] {
             [] => Next::Refused,
             [one] => Next::One(one),
@@ -258,10 +279,7 @@ impl Context {
 
     #[cold]
     fn check(&mut self) -> PyResult<()> {
-        Python::attach(|py| {
-            py.check_signals()?;
-            self.check_budget.bind(py).call0().map(drop)
-        })?;
+        (self.budget)()?;
         self.checked = Instant::now();
         Ok(())
     }

@@ -10,11 +10,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.checker.checks.grow_only import by_key
 from harness.checker.checks.losses import last_reads
 from harness.checker.checks.results import anomaly, counted, of_key, result_of
-from harness.checker.checks.writes import READS, WRITES, may_be_last, read_value, written_value
+from harness.checker.checks.writes import (
+    READS,
+    WRITES,
+    endings,
+    may_be_last,
+    read_value,
+    written_value,
+)
 from harness.core import findings
+from harness.core.columns import samples
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
@@ -31,7 +38,8 @@ class DirtyReadCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in linear time. Nothing is found if there are no final reads."""
-        keys = by_key(evidence.history.operations, READS | WRITES)
+        operations = evidence.history.operations
+        keys = endings(operations) if any(it.final for it in samples(operations)) else {}
         found = [it for key, some in keys.items() if (it := _dirty_read(key, some))]
         if len(found) > 1:
             others = counted(len(found) - 1, "more key")

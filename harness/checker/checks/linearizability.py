@@ -9,19 +9,17 @@ from typing import TYPE_CHECKING, cast
 
 from harness.checker.checks.results import counted, listed
 from harness.checker.checks.stale_reads import delays
-from harness.checker.checks.writes import READS, losses
+from harness.checker.checks.writes import READS, ending, losses
 from harness.checker.explain.violation import Violation
-from harness.checker.models.initial_states import own_work
 from harness.checker.models.model import Action, Model, State
 from harness.checker.models.registry import parse_model
-from harness.checker.search.engines import ENGINES, Engine, model_for, solve
-from harness.checker.search.limits import Budget, LimitReached
+from harness.checker.search.engines import ENGINES
+from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
-from harness.checker.search.problem import partition, to_problem
-from harness.checker.search.witness import insert_by_time, unconstrained
+from harness.checker.search.objects import Judged, judge, judge_all, returned
+from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.findings import INVENTED, LOST_WRITE, STALE_READ, Severity, finding
-from harness.core.gc_control import gc_disabled
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value, show
@@ -29,6 +27,8 @@ from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly, CheckResult, Ver
 
 if TYPE_CHECKING:
     import networkx as nx
+
+__all__ = ["Judged", "Linearizability", "check", "judge", "judge_all"]
 
 IN_FULL = 3
 """The number of anomalies that are explained in full, with a small counterexample.
@@ -89,34 +89,6 @@ class Linearizability(CheckResult):
         return order_graph(self.history, self.model, found if key is None else key, level)
 
 
-@dataclass(frozen=True, slots=True)
-class Judged:
-    """The verdict for one object.
-
-    Attributes:
-        witness: a legal order. None if there is none or if it is unknown.
-        culprit: the operation that cannot be linearized. None if there is a legal order or if it is
-            unknown.
-        limit: the limit that stopped the search. None if the search was completed.
-        visited: how many configurations (intermediate states of the search) were visited.
-        widest: the highest number of configurations that the search kept at once.
-        search_ns: the processor time of the search, in nanoseconds.
-        assumed: the model with the assumed initial state, if one was assumed.
-        doubtful: whether the assumed state may be the work of the operations themselves.
-    """
-
-    key: Hashable
-    operations: Sequence[Operation]
-    witness: Sequence[int] | None = None
-    culprit: Operation | None = None
-    limit: str | None = None
-    visited: int = 0
-    widest: int = 0
-    search_ns: int = 0
-    assumed: Model | None = None
-    doubtful: bool = False
-
-
 def check(
     history: History,
     model: Model | str,
@@ -125,6 +97,7 @@ def check(
     engine: str = "auto",
     promise: str = LINEARIZABLE,
     always_levels: bool = True,
+    orders: bool = True,
 ) -> Linearizability:
     """Checks whether each object has a legal order of its operations that respects real time.
 
@@ -144,6 +117,7 @@ def check(
         promise: the required consistency level (:data:`harness.core.verdict.LEVELS`).
         always_levels: whether to look for weaker levels even if data is lost or wrong. This takes
             long for a large collection.
+        orders: whether ``witness`` has the legal orders. Otherwise it has only their keys.
 
     Raises:
         UsageError: the model or the level is unknown, the model does not have one of the
@@ -170,25 +144,24 @@ def check(
     explained = (time.perf_counter() - began) * 1e3 - took
     result = _result(history, judged, anomalies, took, explained)
     if anomalies and len(stale) > 1:
-        reads = sum(it.call.f in READS and it.outcome is Outcome.OK for it in history.operations)
+        reads = len(of_form(history.operations, _is_answered_read))
         figures = {"reads": reads, "stale_read": len(stale), "stale_by_ns": max(stale.values())}
         result = replace(result, figures={**result.figures, **figures})
     levels = bool(anomalies) and (
         always_levels or promise != LINEARIZABLE or not lost_or_wrong(anomalies)
     )
     if levels or promise != LINEARIZABLE:
-        # Loaded only when needed, because networkx takes long to load.
-        from harness.checker.levels.precedences import renumbered_clients
+        # Loaded only when needed, because this takes time.
+        from harness.checker.levels.sessions import as_sessions
         from harness.checker.levels.strength import judged_by, strength
 
-        clients = {} if model.by_process else renumbered_clients(history.operations)
-        judged = [replace(it, operations=_renumbered(it.operations, clients)) for it in judged]
+        open_ = {item.key: item.operations for item in judged if item.witness is None}
+        open_ = open_ if model.by_process else as_sessions(open_, history.operations)
     if levels:
-        bad = {item.key: item.operations for item in judged if item.culprit is not None}
+        bad = {item.key: open_[item.key] for item in judged if item.culprit is not None}
         found = strength(bad, model, anomalies[0], limits, several=len(judged) > 1)
         result = replace(result, strength=found)
     if promise != LINEARIZABLE:
-        open_ = {item.key: item.operations for item in judged if item.witness is None}
         invented = tuple(it for it in anomalies if it.kind in INVENTED)
         result = judged_by(promise, result, open_, model, limits)
         if invented:
@@ -201,7 +174,7 @@ def check(
                 anomalies=(*invented, *others),
                 limit=None,
             )
-    witness = {item.key: item.witness for item in judged if item.witness is not None}
+    witness = {it.key: (*it.witness,) if orders else () for it in judged if it.witness is not None}
     assumed = {item.key: item.assumed.init for item in judged if item.assumed is not None}
     return replace(
         result, witness=witness, partial=partial, assumed=assumed, history=history, model=model
@@ -212,81 +185,6 @@ def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
     """Whether data is lost or wrong. No weaker level allows this, so none should be named."""
     severe = (Severity.LOST, Severity.WRONG)
     return any(finding(it.kind).severity in severe for it in anomalies)
-
-
-def _renumbered(operations: Sequence[Operation], clients: Mapping[int, int]) -> Sequence[Operation]:
-    if not clients:
-        return operations
-    return [replace(it, process=clients.get(it.index, it.process)) for it in operations]
-
-
-def judge_all(history: History, model: Model, budget: Budget, engine: str) -> list[Judged]:
-    """The verdict for each object of the history.
-
-    Raises:
-        UsageError: the model does not have one of the operations, or the native engine is missing.
-    """
-    with gc_disabled():
-        parts = partition(history, model)
-        return [judge_any_initial(*part, model, budget, ENGINES[engine]) for part in parts.items()]
-
-
-def judge_any_initial(
-    key: Hashable,
-    operations: Sequence[Operation],
-    model: Model,
-    budget: Budget,
-    engine: Engine = solve,
-) -> Judged:
-    """The verdict for one object, whose initial state may be unknown.
-
-    If it is unknown, the possible initial states are tried until one allows a legal order. If none
-    does, the verdict is for the state with which the search gets furthest. A state that may be the
-    work of the first operations is not used for this, because the explanation would be wrong.
-    """
-    best = judge(key, operations, model, budget, engine)
-    culprit = best.culprit
-    if culprit is None or model.initial_states is None:
-        return best
-    is_own = own_work(operations, model)
-    is_cause = own_work([it for it in operations if it.start <= (culprit.end or 0)], model)
-    for other in model.initial_states(operations):
-        doubtful = is_own(other.init)
-        found = judge(key, operations, other, budget, engine)
-        tried = replace(found, assumed=other, doubtful=doubtful)
-        if tried.culprit is None:
-            return tried
-        if not is_cause(other.init) and _returned(tried.culprit) > _returned(culprit):
-            best, culprit = tried, tried.culprit
-    return best
-
-
-def _returned(operation: Operation) -> tuple[int, int]:
-    return operation.end or 0, operation.index
-
-
-def judge(
-    key: Hashable,
-    operations: Sequence[Operation],
-    model: Model,
-    budget: Budget,
-    engine: Engine = solve,
-) -> Judged:
-    """The verdict for one object, without an explanation."""
-    try:
-        budget.check()
-        problem = to_problem(operations, model_for(engine, model))
-        began = time.thread_time_ns()
-        found = engine(problem, budget)
-    except LimitReached as limit:
-        return Judged(key, operations, limit=limit.words)
-    seen = (found.visited, found.widest, time.thread_time_ns() - began)
-    if found.order is None:
-        assert found.dead is not None
-        return Judged(key, operations, None, problem.of_event(found.dead), None, *seen)
-    order = [problem.operations[place] for place in found.order]
-    witness = tuple(insert_by_time(order, unconstrained(operations, problem.operations, model)))
-    return Judged(key, operations, witness, None, None, *seen)
 
 
 def _result(
@@ -335,6 +233,10 @@ def explaining(limits: Limits) -> Limits:
     return replace(limits, until=max(limits.until, time.perf_counter() + LEAST_S))
 
 
+def _is_answered_read(operation: Operation) -> bool:
+    return operation.call.f in READS and operation.outcome is Outcome.OK
+
+
 def _is_answered(action: Action | None) -> bool:
     return action is not None and action.outcome is Outcome.OK
 
@@ -347,10 +249,13 @@ def _stale_reads(judged: Sequence[Judged], model: Model) -> Mapping[int, int]:
     found: dict[int, int] = {}
     for item in judged:
         if item.culprit is not None and item.culprit.call.f in READS:
+            stale = dict(delays(item.operations))
             # In some models, a read of nil proves nothing.
-            proofs = {it.index for it in item.operations if _is_answered(model.action(it))}
-            stale = {at: ns for at, ns in delays(item.operations).items() if at in proofs}
-            lost = losses({None: item.operations}) if stale else ()
+            reads = having(item.operations, "index", stale.keys())
+            for read in of_form(reads, lambda it: not _is_answered(model.action(it))):
+                del stale[read.index]
+            final = stale and any(it.final for it in samples(item.operations))
+            lost = losses({None: ending(item.operations)}) if final else ()
             if all(it.anomaly.kind != LOST_WRITE for it in lost):
                 found |= stale
     return found
@@ -361,11 +266,13 @@ def _worst_read(found: Violation, stale: Mapping[int, int]) -> Violation:
 
     If the culprit is no stale read, the violation stays as it is.
     """
-    reads = [it for it in found.operations if it.index in stale]
-    if found.culprit.index not in stale or len(reads) < 2 or found.name().kind != STALE_READ:
+    if found.culprit.index not in stale or len(stale) < 2:
+        return found
+    reads = having(found.operations, "index", stale.keys())
+    if len(reads) < 2 or found.name().kind != STALE_READ:
         return found
     worst = max(reads, key=lambda it: stale[it.index])
-    left = [it for it in found.operations if it is worst or it.index not in stale]
+    left = having(found.operations, "index", {it.index for it in reads} - {worst.index}, not_=True)
     return replace(found, operations=left, culprit=worst)
 
 
@@ -392,7 +299,7 @@ def _explain(
         key=lambda it: (
             it[2] and gravity(it[2].kind),
             -stale.get(it[1].culprit.index, 0),
-            _returned(it[1].culprit),
+            returned(it[1].culprit),
         )
     )
     anomalies: list[Anomaly] = []

@@ -58,6 +58,7 @@ class LinearizabilityCheck:
             engine=self.engine,
             promise=self.name,
             always_levels=False,
+            orders=False,
         )
         # Without the witness, which is as long as the history and can be computed again.
         result = CheckResult(**{it.name: getattr(proven, it.name) for it in fields(CheckResult)})

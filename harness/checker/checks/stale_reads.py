@@ -11,8 +11,10 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import accumulate
+from typing import cast
 
 from harness.checker.checks.writes import READS, WRITES, read_value, written_value
+from harness.core.columns import Columns, of_form, samples
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value
 
@@ -22,9 +24,12 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
 
     ``operations`` are those of one key. The result is empty if this is not a register.
     """
-    if not all(it.call.f in READS | WRITES for it in operations):
+    if not all(it.call.f in READS | WRITES for it in samples(operations)):
         return {}
-    writes = [it for it in operations if it.call.f in WRITES and it.outcome is not Outcome.FAIL]
+    writes = of_form(operations, lambda it: it.call.f in WRITES and it.outcome is not Outcome.FAIL)
+    if isinstance(writes, Columns):
+        reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
+        return dict(cast("Columns", reads).rows.delays(writes.rows))
     times = Counter(map(written_value, writes))
     there: dict[Value, int] = {} if None in times else {None: -1}
     """Value → a time at which it was certainly there, or had been."""

@@ -13,17 +13,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from harness.checker.checks.grow_only import by_key
 from harness.checker.checks.losses import Loss, last_reads, node_of, summed
 from harness.checker.checks.results import anomaly, counted, of_key, result_of
 from harness.core import findings
-from harness.core.operations import Operation, Outcome
+from harness.core.columns import between, by_key, distinct, having, of_form, samples
+from harness.core.operations import Operation, Outcome, written
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult, Verdict
 
 READS = frozenset({"read", "get"})
 WRITES = frozenset({"write", "put", "cas", "delete"})
+SHORT = 400
+"""For up to this number of operations, selecting some of them saves no time."""
 
 
 class WritesCheck:
@@ -38,16 +40,43 @@ class WritesCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in linear time. The verdict is unknown if there are no final reads."""
         operations = evidence.history.operations
-        if not any(it.final for it in reversed(operations)):
+        if not any(it.final for it in samples(operations)):
             return CheckResult(self.name, Verdict.UNKNOWN, "there are no final reads")
-        keys = by_key(operations, READS | WRITES)
+        keys = endings(operations)
         return result_of(self.name, iter(()), counted(len(keys), "key"), None, {}, losses(keys))
+
+
+def endings(operations: Sequence[Operation]) -> Mapping[Value, Sequence[Operation]]:
+    """The :func:`ending` of each key."""
+    return {key: ending(some) for key, some in by_key(operations).items()}
+
+
+def ending(operations: Sequence[Operation], most: int = 2**62) -> Sequence[Operation]:
+    """Those operations of a register that show its final state, and whether it is too old.
+
+    They are the last acknowledged write with what followed or overlapped it, and the unanswered
+    writes. For each of their values, there is an acknowledged write or else all reads. Of each of
+    the two groups, only the last ``most`` are taken. Short histories stay complete.
+    """
+    if len(operations) <= SHORT:
+        return operations
+    done = of_form(operations, lambda it: it.call.f in WRITES and it.outcome is Outcome.OK)
+    late = between(operations, "end", low=done[-1].start if done else operations[0].start)
+    unanswered = of_form(operations, lambda it: it.call.f in WRITES and it.end is None)
+    seen = {None, "", *(it.result for it in late[-most:])}
+    unsure = {*unanswered[-most:], *having(unanswered, "written", seen)[-most:]}
+    values = {*map(written, unsure)}
+    writers = distinct(having(done, "written", seen | values), "written")
+    reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
+    dirty = having(reads, "result", values - {*map(written, writers)})
+    found = {*done[-1:], *late[-most:], *unsure, *writers, *dirty[-most:]}
+    return sorted(found, key=lambda it: (it.start, it.index))
 
 
 def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
     """A loss for each key whose final reads do not return the last acknowledged write."""
     found: list[Loss] = []
-    written = 0
+    changed = 0
     for key, operations in keys.items():
         writes = [it for it in operations if it.call.f in WRITES]
         reads = [it for it in operations if it.call.f in READS and it.outcome is Outcome.OK]
@@ -55,7 +84,7 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
         acknowledged = [it for it in writes if it.outcome is Outcome.OK]
         if not final or not acknowledged:
             continue
-        written += 1
+        changed += 1
         last = max(acknowledged, key=lambda it: it.start)
         legal = frozenset(written_value(it) for it in writes if may_be_last(it, last))
         # A value that was never written, or whose write was refused, does not show a loss.
@@ -81,8 +110,8 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
 
     def words(kind: str, total: int, where: str) -> str:
         writes = f"The last acknowledged write{'' if total == 1 else 's'}"
-        of = f"of {total:,} of {written:,} keys {'is' if total == 1 else 'are'}"
-        if written == 1:
+        of = f"of {total:,} of {changed:,} keys {'is' if total == 1 else 'are'}"
+        if changed == 1:
             of = "is"
         what = f"{findings.MISSING} ({where})" if kind == findings.MISSING else "gone for good"
         return f"{writes} {of} {what}."

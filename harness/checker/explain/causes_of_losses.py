@@ -12,10 +12,10 @@ from harness.checker.explain.circumstances import (
     acknowledged_changes,
     end_of,
     leaders_at,
-    named_by,
 )
 from harness.checker.explain.durability import crashes_that_lost_data, only_leader
 from harness.checker.explain.lost import losses
+from harness.core.columns import having
 from harness.core.faults import FaultRecord
 from harness.core.findings import Severity, finding
 from harness.core.operations import OR_PEER, Operation
@@ -212,8 +212,7 @@ def _lost(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     alike = [it for it in losses(record.history.operations) if it.anomaly.kind == anomaly.kind]
     if not alike and len(anomaly.operations) <= 2:
         # An anomaly with more operations comes from a search. Not all of them are lost.
-        named = {it.index for it in named_by(record, anomaly)}
-        return [it for it in acknowledged_changes(record) if it.index in named]
+        return having(acknowledged_changes(record), "index", anomaly.operations)
     known = all(it.changes for it in alike)
     return [change for it in alike for change in it.changes] if known else ()
 

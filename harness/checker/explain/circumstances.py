@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from harness.core.columns import having, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.reachability import isolations
 from harness.core.run import RoleSpan, RunRecord
@@ -59,8 +60,7 @@ def culprit_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
     """
     if anomaly.culprit is None or anomaly.moments:
         return None
-    wanted = anomaly.culprit
-    return next((item for item in record.history.operations if item.index == wanted), None)
+    return next(iter(having(record.history.operations, "index", [anomaly.culprit])), None)
 
 
 def role_at(record: RunRecord, node: str, at_ns: int) -> RoleSpan | None:
@@ -89,13 +89,13 @@ def cut_off_since(record: RunRecord, node: str, at_ns: int) -> int | None:
 
 def named_by(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """The operations that the anomaly names."""
-    return [it for it in record.history.operations if it.index in anomaly.operations]
+    return having(record.history.operations, "index", anomaly.operations)
 
 
-def acknowledged_changes(record: RunRecord) -> list[Operation]:
+def acknowledged_changes(record: RunRecord) -> Sequence[Operation]:
     """All acknowledged operations that are not reads."""
     operations = record.history.operations
-    return [it for it in operations if it.call.f not in READS and it.outcome is Outcome.OK]
+    return of_form(operations, lambda it: it.call.f not in READS and it.outcome is Outcome.OK)
 
 
 def end_of(operation: Operation) -> int:

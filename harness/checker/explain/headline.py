@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from harness.checker.checks.losses import KINDS
 from harness.checker.checks.results import counted, stale_words
 from harness.checker.checks.writes import READS
+from harness.core.columns import samples
 from harness.core.findings import STALE_READ, finding
 from harness.core.operations import History, Outcome
 from harness.core.verdict import LEVELS, CheckResult, Verdict, gravest
@@ -53,5 +54,5 @@ def headline(name: str, results: Sequence[CheckResult], history: History) -> str
 
 def _looked_for_losses(history: History) -> bool:
     """Whether there were final reads, and all of them succeeded."""
-    last = [it for it in history.operations if it.final]
+    last = [it for it in samples(history.operations) if it.final]
     return bool(last) and all(it.outcome is Outcome.OK and it.call.f in READS for it in last)

@@ -7,14 +7,15 @@ from collections.abc import Sequence
 from harness.checker.checks import counters, elements, queues, writes
 from harness.checker.checks.grow_only import by_key, growth
 from harness.checker.checks.losses import Loss
+from harness.core.columns import samples
 from harness.core.operations import Operation
 
 
 def losses(operations: Sequence[Operation]) -> Sequence[Loss]:
     """The losses for each key. Empty if no check can count them in this history."""
-    called = {it.call.f for it in operations}
+    called = {it.call.f for it in samples(operations)}
     if called <= writes.READS | writes.WRITES:
-        return writes.losses(by_key(operations, writes.READS | writes.WRITES))
+        return writes.losses(writes.endings(operations))
     keys = by_key(operations, frozenset(called)).items()
     if called <= queues.FUNCTIONS:
         flows = [queues.flow(*item) for item in keys]

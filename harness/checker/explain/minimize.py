@@ -12,9 +12,8 @@ from dataclasses import dataclass
 
 from harness.checker.explain.contradictions import in_collection, in_counter, in_other
 from harness.checker.models.model import Model
-from harness.checker.search.engines import solve
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import to_problem
+from harness.checker.search.objects import judge
 from harness.core.delta_debugging import minimize
 from harness.core.operations import Operation
 from harness.core.values import Value
@@ -217,9 +216,10 @@ def fails_at(
     Raises:
         LimitReached: the budget is used up.
     """
-    problem = to_problem(operations, model)
-    dead = solve(problem, budget).dead
-    return dead is not None and problem.of_event(dead).index == culprit.index
+    found = judge(None, operations, model, budget)
+    if found.limit is not None:
+        raise LimitReached(found.limit)
+    return found.culprit is not None and found.culprit.index == culprit.index
 
 
 def shrink(

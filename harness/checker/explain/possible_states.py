@@ -14,8 +14,10 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
+from math import inf
 
 from harness.checker.models.model import Choice, Kind, Model, Refused, State, any_state
+from harness.checker.search import native
 from harness.checker.search.antichain import Antichain, search
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem, to_problem
@@ -62,6 +64,7 @@ def possible_states(
     culprit: Operation,
     model: Model,
     budget: Callable[[], Budget],
+    since: float = -inf,
 ) -> PossibleStates:
     """The possible states of an object around a violation.
 
@@ -74,11 +77,12 @@ def possible_states(
         budget: makes the budget for one attempt. There are up to two attempts. The first one
             distinguishes all states. The second one merges the states that the history cannot
             distinguish, so it is faster.
+        since: before this time, ``operations`` are not complete, so the values are unclear.
     """
     for one in (replace(model, project=any_state), model):
         try:
             states = _States(operations, shown, culprit, one, budget())
-            return PossibleStates(states.answers(), states.lane())
+            return PossibleStates(states.answers(), states.lane(since))
         except LimitReached:
             continue
     return PossibleStates()
@@ -112,7 +116,7 @@ def longest_order(
         return Partial()
     problem, _, _ = _without(operations, culprit, model)
     try:
-        found = search(problem, budget)
+        found = (search if native.MISSING else native.search)(problem, budget)
     except LimitReached:
         return Partial()
     if found.order is None:
@@ -141,8 +145,16 @@ def _without(
     called, returned = whole.events.index(2 * place), whole.events.index(2 * place + 1) - 1
     events = [event for event in whole.events if event >> 1 != place][:returned]
     ended = {event >> 1 for event in events if event & 1}
-    answered = [operation in ended for operation in range(len(whole.classes))]
-    return replace(whole, events=events, returned=answered), called, returned
+    kept = sorted(event >> 1 for event in events if not event & 1)
+    places = {operation: place for place, operation in enumerate(kept)}
+    rest = replace(
+        whole,
+        operations=[whole.operations[it] for it in kept],
+        classes=[whole.classes[it] for it in kept],
+        returned=[it in ended for it in kept],
+        events=[2 * places[event >> 1] + (event & 1) for event in events],
+    )
+    return rest, called, returned
 
 
 def _reason(order: Sequence[Operation], culprit: Operation, model: Model) -> str | None:
@@ -214,14 +226,14 @@ class _States:
         held = self.held(self.called, self.returned)
         return self._words(held, self.model.answer or self._described)
 
-    def lane(self) -> tuple[LaneSegment, ...]:
+    def lane(self, since: float) -> tuple[LaneSegment, ...]:
         """The values that the object could hold over time, as far back as the budget allows."""
         segments: list[LaneSegment] = []
         try:
             # The last segments are the most important ones, so they are computed first.
             for span in reversed(self.spans):
                 values: tuple[str, ...] = UNCLEAR
-                if span.last - span.first <= _LONG:
+                if span.last - span.first <= _LONG and span.start >= since:
                     held = self.held(span.first, span.last)
                     values = self._words(held, self._described)
                 segments.append(LaneSegment(span.start, span.end, values))

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import cast
 
 from harness.checker.explain.classify import Classification, classify
-from harness.checker.explain.minimize import focused, shrink
+from harness.checker.explain.excerpt import excerpt
+from harness.checker.explain.minimize import fails_at, focused, shrink
 from harness.checker.explain.phrases import did, had_happened, step, tells_state
 from harness.checker.explain.possible_states import (
     UNCLEAR,
@@ -17,7 +20,7 @@ from harness.checker.explain.possible_states import (
     possible_states,
 )
 from harness.checker.models.model import Model, State, no_traffic
-from harness.checker.search.limits import Budget
+from harness.checker.search.limits import Budget, LimitReached
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
 from harness.core.units import show_ms
@@ -63,17 +66,25 @@ class Violation:
             return Budget(limits.at_most(seconds if len(operations) <= MANY else QUICK_S))
 
         operations, culprit, model = self.operations, self.culprit, self.model
-        shrunk = shrink(operations, culprit, model, budget(SHRINK_S))
-        kept = shrunk.operations
-        named = classify(operations, kept, culprit, model)
-        seen = focused(operations, model, shrunk.values)
-        held = possible_states(
-            seen,
-            kept,
-            next(item for item in seen if item.index == culprit.index),
-            _as_part(model) if len(seen) < len(operations) else model,
-            lambda: budget(LANE_S),
+        near = excerpt(operations, culprit, model)
+        enough = False
+        with suppress(LimitReached):
+            enough = near is not None and fails_at(near.proof, culprit, model, budget(SHRINK_S))
+        shrunk = shrink(
+            near.proof if near and enough else operations, culprit, model, budget(SHRINK_S)
         )
+        kept = shrunk.operations
+        named = classify(near.related if near else operations, kept, culprit, model)
+        lane_budget = functools.partial(budget, LANE_S)
+        if near and enough and near.since is not None:
+            held = possible_states(near.window, kept, culprit, model, lane_budget, near.since)
+        elif near and len(operations) > MANY:
+            held = PossibleStates()
+        else:
+            seen = focused(operations, model, shrunk.values)
+            own = next(item for item in seen if item.index == culprit.index)
+            described = _as_part(model) if len(seen) < len(operations) else model
+            held = possible_states(seen, kept, own, described, lane_budget)
         partial = longest_order(operations, culprit, model, budget(PARTIAL_S))
         if named.wrong is not None:
             return self._undone(named, kept), partial.order
@@ -90,8 +101,9 @@ class Violation:
 
     def name(self) -> Anomaly:
         """The anomaly without a counterexample. This is much faster than :meth:`explain`."""
-        named = classify(self.operations, (), self.culprit, self.model)
-        return self._named(named, self.operations, None)
+        near = excerpt(self.operations, self.culprit, self.model)
+        operations = near.related if near else self.operations
+        return self._named(classify(operations, (), self.culprit, self.model), operations, None)
 
     def _undone(self, named: Classification, kept: Sequence[Operation]) -> Anomaly:
         """The anomaly of a read that returned data which was undone later."""

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from harness.checker.models.registry import MODELS, parse_model
+from harness.core.columns import samples
 from harness.core.errors import UsageError
 from harness.core.operations import History, Outcome
 from harness.core.values import Value
@@ -72,7 +73,7 @@ def guess(history: History) -> Guess:
         UsageError: no model fits, or several do. The message names the option that helps.
     """
     called = history.called()
-    functions = frozenset(called)
+    functions, forms = frozenset(called), samples(history.operations)
     if functions <= {"read", "get", "write", "put"} and _lists_written_values(history):
         raise UsageError(
             "the reads return lists of written values. Pass --model set if each write adds an "
@@ -86,7 +87,7 @@ def guess(history: History) -> Guess:
             case int() | float():
                 return Guess(("counter:initial=any",))
             case tuple() if functions <= {"add", "read", "get"}:
-                if all(it.call.value is None for it in history.operations if it.call.f == "add"):
+                if all(it.call.value is None for it in forms if it.call.f == "add"):
                     raise UsageError(
                         "the calls of add do not have the added element as their value"
                     )
@@ -107,19 +108,22 @@ def guess(history: History) -> Guess:
 
 
 def _results(history: History, *functions: str) -> Iterator[Value]:
-    """The results of successful calls of some functions, without None."""
+    """A result of each type that successful calls of some functions returned, without None."""
     return (
         item.result
-        for item in history.operations
+        for item in samples(history.operations)
         if item.call.f in functions and item.outcome is Outcome.OK and item.result is not None
     )
 
 
 def _lists_written_values(history: History) -> bool:
     """Whether reads return lists of values that were written separately."""
+    if {type(it) for it in _results(history, "read", "get")} != {tuple}:
+        return False
     written = {it.call.value for it in history.operations if it.call.f in ("write", "put")}
     listed: set[Value] = set()
-    for result in _results(history, "read", "get"):
+    reads = (it for it in history.operations if it.call.f in ("read", "get"))
+    for result in {it.result for it in reads if it.outcome is Outcome.OK} - {None}:
         if not isinstance(result, tuple) or result in written:
             return False
         listed.update(result)

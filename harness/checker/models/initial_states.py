@@ -25,8 +25,9 @@ run. The other ones follow. If only one of these allows a legal order, the verdi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cache, partial
 from math import inf
 from typing import NamedTuple, TypeAlias
 
@@ -70,7 +71,9 @@ def unknown_initial(make: Callable[[State], Model], usual: State, candidates: Ca
                 yield make(state)
         yield from map(make, own)
 
-    return replace(model, initial_states=alternatives)
+    unknown = replace(model, initial_states=alternatives)
+    object.__setattr__(unknown, "builtin", model.builtin)
+    return unknown
 
 
 def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State], bool]:
@@ -81,6 +84,27 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
     produced it, and do not count: those that were called after the state had been observed, and a
     compare-and-set whose expected value was neither there at first nor written by then.
     """
+    first = cache(partial(_work, operations[:_FIRST], model))
+    whole = first if len(operations) <= _FIRST else cache(partial(_work, operations, model))
+
+    def is_own(state: State) -> bool:
+        if state is UNSEEN and model.builtin is not None:
+            return False  # No operation writes it.
+        seen, is_work = first()
+        early = state in seen and seen[state] < operations[:_FIRST][-1].start
+        return (is_work if early else whole()[1])(state)
+
+    return is_own
+
+
+_FIRST = 2_000
+"""If a state was observed during this number of first operations, later ones are not needed."""
+
+
+def _work(
+    operations: Sequence[Operation], model: Model
+) -> tuple[Mapping[State, int], Callable[[State], bool]]:
+    """When each state was first observed, and the result of :func:`own_work`."""
     seen: dict[State, int] = {}  # when each state, or part of a state, was first observed
     written: dict[State, int] = {}  # when the first operation that writes a state was called
     added: dict[Value, int] = {}
@@ -129,7 +153,7 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
             case _:
                 return False
 
-    return is_own
+    return seen, is_own
 
 
 class _Shaped(NamedTuple):

@@ -7,9 +7,9 @@ other functions make the search faster (:class:`Shape`, ``project``) or the expl
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar, cast
 
 from harness.core.operations import MISMATCH, Call, Operation, Outcome
 from harness.core.values import Value, show
@@ -189,6 +189,26 @@ def show_state(state: State) -> str:
     return "something else" if state is UNSEEN else show(cast("Value", state))
 
 
+class Builtin(NamedTuple):
+    """Describes a built-in model to the compiled core, which has the same one (``native/``).
+
+    Attributes:
+        kind: ``register``, ``kv``, ``list``, ``counter``, ``mutex`` or ``owned-mutex``.
+        initial: the initial value. None if the object is empty or free, ``...`` for :data:`UNSEEN`.
+        functions: the names of the operations.
+        mismatches: the errors of a cas that has found another value.
+        nil_is_a_value: whether a read of nil proves anything.
+        nil_number: the number that a read of nil stands for, in a counter.
+    """
+
+    kind: str
+    initial: State
+    functions: tuple[str, ...]
+    mismatches: tuple[str | None, ...] = ()
+    nil_is_a_value: bool = True
+    nil_number: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class Model:
     """A sequential object.
@@ -221,6 +241,8 @@ class Model:
         monitor: a fast algorithm that decides whether there is a legal order, for histories in
             which every value is unique. See :mod:`harness.checker.search.monitors`. Models that
             only have reads, writes and compare-and-set do not need one.
+        builtin: set by :func:`built_in`. A changed copy of a model has none, because the compiled
+            core would not know the change.
     """
 
     name: str
@@ -239,6 +261,14 @@ class Model:
     answer: Callable[[State], Sequence[str]] | None = None
     monitor: Callable[[Problem], Decide | None] | None = None
     initial_states: Callable[[Sequence[Operation]], Iterator[Model]] | None = None
+    builtin: Builtin | None = field(default=None, init=False, repr=False, compare=False)
+
+
+def built_in(model: Model, kind: str, initial: State, **options: Any) -> Model:
+    """Declares that the compiled core has a new model. The arguments are of :class:`Builtin`."""
+    builtin = Builtin(kind, ... if initial is UNSEEN else initial, (*model.functions,), **options)
+    object.__setattr__(model, "builtin", builtin)
+    return model
 
 
 def only_values(operation: Operation, values: Set[Value]) -> Operation:

@@ -18,6 +18,7 @@ from harness.checker.models.model import (
     State,
     Traffic,
     action_of,
+    built_in,
     maximal,
     no_shape,
     whole,
@@ -59,7 +60,7 @@ def register(
             return Action(f, action.value, Outcome.INFO)
         return action._replace(f=f)
 
-    return Model(
+    model = Model(
         name=name,
         init=initial,
         step=register_step,
@@ -69,6 +70,8 @@ def register(
         project=merge_unread,
         traffic=lambda action: register_traffic(action, initial),
     )
+    options = {"mismatches": (*mismatches,), "nil_is_a_value": nil_is_a_value}
+    return built_in(model, "register", initial, **options)
 
 
 def expected_and_new(action: Action) -> tuple[Value, Value]:
@@ -164,7 +167,7 @@ def key_value(name: str, initial: Value, mismatches: frozenset[str | None]) -> M
     A missing key and the empty text are the same state, because clients differ in what they return
     for a missing key.
     """
-    return Model(
+    model = Model(
         name=name,
         init=_absent_if_empty(initial),
         step=_key_value_step,
@@ -174,6 +177,7 @@ def key_value(name: str, initial: Value, mismatches: frozenset[str | None]) -> M
         project=_merge_unread_texts,
         traffic=lambda action: _key_value_traffic(action, _absent_if_empty(initial)),
     )
+    return built_in(model, "kv", model.init, mismatches=(*mismatches,))
 
 
 def _absent_if_empty(value: Value) -> Value:
@@ -251,7 +255,7 @@ def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
         shape = mutex_shape(action, owned=owned)
         return shape.to if state == shape.at else Refused("the lock was", state)
 
-    return Model(
+    model = Model(
         name=name,
         init=initial,
         step=step,
@@ -261,6 +265,8 @@ def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
         by_process=owned,
         describe=str,
     )
+    kind = "owned-mutex" if owned else "mutex"
+    return built_in(model, kind, None) if initial == "free" else model
 
 
 def mutex_shape(action: Action, *, owned: bool) -> Shape:

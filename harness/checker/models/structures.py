@@ -23,6 +23,7 @@ from harness.checker.models.model import (
     Traffic,
     action_of,
     any_state,
+    built_in,
     enumerated,
     maximal,
     only_values,
@@ -35,8 +36,9 @@ from harness.checker.models.registers import (
 )
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
+from harness.core.columns import distinct, of_form
 from harness.core.operations import Operation, Outcome
-from harness.core.values import Value, freeze, show
+from harness.core.values import EXACT, Value, freeze, show
 
 
 def appended_list(name: str, initial: State = ()) -> Model:
@@ -46,7 +48,7 @@ def appended_list(name: str, initial: State = ()) -> Model:
     ``get`` is another name for read, and ``write`` for put. A read may also return the elements as
     one concatenated text, as in Porcupine's logs. Then ``put`` takes a text.
     """
-    return Model(
+    model = Model(
         name=name,
         init=initial,
         step=_list_step,
@@ -58,6 +60,7 @@ def appended_list(name: str, initial: State = ()) -> Model:
         traffic=lambda action: _list_traffic(action, initial),
         restrict=only_values,
     )
+    return built_in(model, "list", initial or None)
 
 
 def _list_action(operation: Operation) -> Action | None:
@@ -256,7 +259,7 @@ def counter(name: str, initial: int, unmade: int) -> Model:
             case _:
                 return action
 
-    return Model(
+    model = Model(
         name=name,
         init=initial,
         step=_counter_step,
@@ -267,6 +270,7 @@ def counter(name: str, initial: int, unmade: int) -> Model:
         commutes=True,
         traffic=lambda action: _counter_traffic(action, initial),
     )
+    return built_in(model, "counter", initial, nil_number=unmade) if abs(unmade) < EXACT else model
 
 
 def number(name: str, initial: State = 0) -> Model:
@@ -391,9 +395,13 @@ def without_added(
         values |= new
 
 
+def _changes(operations: Sequence[Operation]) -> Sequence[Operation]:
+    return of_form(operations, lambda it: it.call.f != "read" and it.outcome is not Outcome.FAIL)
+
+
 def first_counts(operations: Sequence[Operation], model: Model) -> Iterator[State]:
     """The possible first values of a counter. If it only grows, they are not negative."""
-    effects = filter(None, map(model.action, operations))
+    effects = filter(None, map(model.action, distinct(_changes(operations), "written")))
     grows = all(model.traffic(action).delta >= 0 for action in effects)
     for state in observed_states(without_added)(operations, model):
         if not grows or (isinstance(state, int) and state >= 0):

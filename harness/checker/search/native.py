@@ -2,33 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem, Solution
+from harness.core.native import COMPILED, INTERFACE, MISSING
 
-INTERFACE = 12
-"""The version of the interface between Python and the compiled core.
-
-Both sides must have the same version.
-"""
-
-
-def _load() -> tuple[Any, str | None]:
-    """The compiled module, or the reason why it is missing."""
-    try:
-        import quorum_harness_native as compiled
-    except ModuleNotFoundError:
-        return None, "not installed (`make native` builds it with a Rust toolchain)"
-    except ImportError as error:
-        return None, f"cannot be loaded: {error}"
-    if compiled.INTERFACE != INTERFACE:
-        return None, "its version does not match the harness: install it again"
-    return compiled, None
-
-
-COMPILED, MISSING = _load()
-"""The module and None, or None and the reason why it is missing."""
+__all__ = ["COMPILED", "INTERFACE", "MISSING", "search"]
 
 
 def search(problem: Problem, budget: Budget, only: str | None = None) -> Solution:

@@ -1,0 +1,210 @@
+"""Operations that the compiled core keeps as columns of numbers, and ways to select some of them.
+
+A Python object for each of a million operations costs a second and 300 MB. So code that runs for
+every history does not iterate over the operations. It uses the functions of this module, which are
+fast for :class:`Columns` and give the same result for any other sequence.
+
+Operations have the same *form* if they have the same function, outcome, error and node, and keys,
+arguments and results of the same types. For lists of up to three items, the type of each item
+counts, and for longer ones only which types occur. Empty texts, texts of numbers, true and false
+are types of their own. Final reads have other forms than the operations of the load, and answers
+with a position have other forms than those without one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from operator import attrgetter
+from typing import TYPE_CHECKING, Literal, TypeAlias, overload
+
+from harness.core.gc_control import gc_disabled
+from harness.core.native import COMPILED
+from harness.core.operations import Call, Compact, Operation, Outcome, written
+from harness.core.values import Value
+
+if TYPE_CHECKING:
+    from quorum_harness_native import Rows
+
+Field: TypeAlias = Literal["index", "key", "written", "result"]
+
+_TYPES = (Operation, Call, Outcome.OK, Outcome.FAIL, Outcome.INFO)
+_FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
+    "index": attrgetter("index"),
+    "key": attrgetter("call.key"),
+    "written": written,
+    "result": attrgetter("result"),
+}
+_FIRST_CHUNK = 64
+_LATEST = 2**63 - 1
+
+
+class Columns(Compact):
+    """A sequence of operations whose Python objects are made only when they are needed.
+
+    ``objects`` has the objects of the whole table, if it was made from them.
+    """
+
+    __slots__ = ("_forms", "_made", "objects", "rows")
+
+    def __init__(self, rows: Rows, objects: Sequence[Operation] | None = None) -> None:
+        self.rows, self.objects = rows, objects
+        self._made: list[Operation] = []
+        self._forms: tuple[Columns, list[int]] | None = None
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    @overload
+    def __getitem__(self, place: int) -> Operation: ...
+    @overload
+    def __getitem__(self, place: slice) -> Sequence[Operation]: ...
+    def __getitem__(self, place: int | slice) -> Operation | Sequence[Operation]:
+        places = range(len(self.rows))[place]
+        if isinstance(places, int):
+            if places < len(self._made):
+                return self._made[places]
+            return self.make(self.rows.part(places, places + 1))[0]
+        if places.step != 1:
+            return [*self][place]
+        return self.view(self.rows.part(places.start, places.start + len(places)))
+
+    def __iter__(self) -> Iterator[Operation]:
+        return iter(self._made) if len(self._made) == len(self.rows) else self._in_chunks()
+
+    def _in_chunks(self) -> Iterator[Operation]:
+        """Makes the objects in growing chunks, because many loops end early."""
+        done, count = 0, len(self.rows)
+        while done < count:
+            last = min(count, max(2 * done, _FIRST_CHUNK))
+            if (made := len(self._made)) < last:
+                self._made[made:last] = self.make(self.rows.part(made, last))
+            yield from self._made[done:last]
+            done = last
+
+    def __reversed__(self) -> Iterator[Operation]:
+        return iter([*self][::-1])
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Sequence) and [*self] == [*other]
+
+    def __hash__(self) -> int:
+        return hash((*self,))
+
+    def __add__(self, other: Sequence[Operation]) -> tuple[Operation, ...]:
+        return (*self, *other)
+
+    def __radd__(self, other: Sequence[Operation]) -> tuple[Operation, ...]:
+        return (*other, *self)
+
+    def __reduce__(self) -> tuple[type, tuple[list[Operation]]]:
+        return tuple, ([*self],)
+
+    def __repr__(self) -> str:
+        return repr((*self,))
+
+    def make(self, rows: Rows) -> list[Operation]:
+        """The Python objects of some rows of the same table."""
+        if self.objects is not None:
+            return [*map(self.objects.__getitem__, rows.places())]
+        with gc_disabled():
+            return rows.operations(_TYPES)
+
+    def view(self, rows: Rows) -> Columns:
+        """Other rows of the same table."""
+        return Columns(rows, self.objects)
+
+    def forms(self) -> tuple[Columns, Sequence[int]]:
+        """The first operation of each form, and the number of operations of each form."""
+        if self._forms is None:
+            first, counts = self.rows.samples()
+            self._forms = self.view(first), counts
+        return self._forms
+
+    def until_ns(self) -> int:
+        """The time of the last event."""
+        times = (self.rows.highest("start"), self.rows.highest("end"))
+        return max((it for it in times if it is not None), default=0)
+
+
+def as_columns(operations: Sequence[Operation]) -> Columns | None:
+    """The operations as columns. None without the compiled core, or if they have unusual values."""
+    if isinstance(operations, Columns):
+        return operations
+    rows = None if COMPILED is None else COMPILED.Rows.of(operations)
+    return None if rows is None else Columns(rows, operations)
+
+
+def samples(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Operations in order of call, among them the first one of each form."""
+    return operations.forms()[0] if isinstance(operations, Columns) else operations
+
+
+def of_form(
+    operations: Sequence[Operation], wanted: Callable[[Operation], bool]
+) -> Sequence[Operation]:
+    """The operations that are ``wanted``. This must depend only on their forms."""
+    if not isinstance(operations, Columns):
+        return [it for it in operations if wanted(it)]
+    first, _ = operations.forms()
+    return operations.view(operations.rows.like(first.rows, [bool(wanted(it)) for it in first]))
+
+
+def between(
+    operations: Sequence[Operation],
+    time: Literal["start", "end"],
+    low: int = -_LATEST,
+    high: int = _LATEST,
+) -> Sequence[Operation]:
+    """The operations that began or ended from ``low`` to ``high``, both included."""
+    if isinstance(operations, Columns):
+        return operations.view(operations.rows.between(time, low, high))
+    return [it for it in operations if (at := getattr(it, time)) is not None and low <= at <= high]
+
+
+def called_within(
+    operations: Sequence[Operation], spans: Iterable[tuple[int, int | None]]
+) -> Sequence[Operation]:
+    """The operations that began in one of some periods. The end of a period is not part of it."""
+    periods = [(since, _LATEST if until is None else until) for since, until in spans]
+    if isinstance(operations, Columns):
+        return operations.view(operations.rows.called_within(periods))
+    return [it for it in operations if any(since <= it.start < until for since, until in periods)]
+
+
+def having(
+    operations: Sequence[Operation], field: Field, values: Collection[Value], *, not_: bool = False
+) -> Sequence[Operation]:
+    """The operations with one of some values in a field. With ``not_``, all other operations."""
+    if isinstance(operations, Columns):
+        rows = operations.rows.having(field, [*values], not_)
+        if rows is not None:
+            return operations.view(rows)
+    wanted, value = {*values}, _FIELDS[field]
+    return [it for it in operations if (value(it) in wanted) != not_]
+
+
+def by_key(operations: Sequence[Operation]) -> Mapping[Value, Sequence[Operation]]:
+    """The operations of each key, in the order of the keys' first calls."""
+    if isinstance(operations, Columns):
+        return {it[0].call.key: it for it in map(operations.view, operations.rows.by_key())}
+    keys: dict[Value, list[Operation]] = {}
+    for operation in operations:
+        keys.setdefault(operation.call.key, []).append(operation)
+    return keys
+
+
+def distinct(operations: Sequence[Operation], field: Field) -> Sequence[Operation]:
+    """The first operation with each value in a field."""
+    if isinstance(operations, Columns):
+        return operations.view(operations.rows.distinct(field))
+    first: dict[Value, Operation] = {}
+    for it in operations:
+        first.setdefault(_FIELDS[field](it), it)
+    return [*first.values()]
+
+
+def unwritten(reads: Sequence[Operation], changes: Sequence[Operation]) -> Sequence[Operation]:
+    """The reads whose result none of the changes writes. Both must be of the same history."""
+    if isinstance(reads, Columns) and isinstance(changes, Columns):
+        return reads.view(reads.rows.unwritten(changes.rows))
+    return having(reads, "result", {*map(written, changes)}, not_=True)

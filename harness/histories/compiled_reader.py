@@ -1,0 +1,146 @@
+"""Reads long histories quickly with the compiled core, which does not know what events mean.
+
+The core pairs calls with completions, and keeps a *sample* of the file: the text of one operation
+of each form. Operations have the same form if they differ only in values of the same type. The
+reader in Python interprets the sample. Then the core treats each operation as Python has treated
+that of the same form. For example, it takes the key from the same field.
+
+This is right only if Python reads each form in the same way in the sample as in the whole file.
+Some rules depend on all values, such as those for versions. If one of them may apply, or if
+anything else is unusual, the functions here return None, and Python reads the whole file.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import TYPE_CHECKING, BinaryIO, Literal, NamedTuple, TypeAlias
+
+from harness.core.columns import Columns, having
+from harness.core.errors import FormatError
+from harness.core.native import COMPILED
+from harness.core.operations import History, Operation
+from harness.histories.doubts import may_expire
+from harness.histories.encodings import ESCAPED_ACCENT
+from harness.histories.entry import process_of
+from harness.histories.field_names import other_fields, unusual_fields
+from harness.histories.interpret import TIED, calls_again
+from harness.histories.jsonl import Header
+from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.times import goes_back, unit_of
+from harness.histories.versions import may_have_versions, version_names
+
+if TYPE_CHECKING:
+    from quorum_harness_native import Recording
+
+Syntax: TypeAlias = Literal["edn", "json", "jepsen-log", "jsonl"]
+
+_OF_FORMS = re.compile(
+    r"values are (taken as )?\[key value\]|a read that failed|processes with|times are taken"
+)
+"""Matches the warnings that depend only on the forms, so the sample has them too."""
+_OF_ORDER = re.compile(rf"process .* calls again|{TIED}|{goes_back('times')}")
+"""Matches the warnings that depend on the order of all events."""
+
+
+class Plain(NamedTuple):
+    """A history that the core has read. ``repeats`` says whether two lines may be equal."""
+
+    history: History
+    repeats: bool
+
+
+def read_own(file: BinaryIO, path: str) -> tuple[Header, History] | None:
+    """Reads a history in the project's own format, from the current position of the file."""
+    first = file.readline()
+    try:
+        header, _ = read_jsonl(first, path)
+    except FormatError:
+        return None
+    if header.version != Header().version:
+        return None
+    found = read_plain(file, "jsonl", lambda sample: read_jsonl(first + sample, path)[1])
+    return None if found is None else (header, found.history)
+
+
+def read_plain(
+    file: BinaryIO, syntax: Syntax, interpret: Callable[[bytes], History], head: bytes = b""
+) -> Plain | None:
+    """Reads events from the current position of a file.
+
+    Args:
+        file: the events.
+        syntax: how they are written.
+        interpret: the reader in Python. It gets the sample.
+        head: the text before each event of a log.
+    """
+    recording = COMPILED and COMPILED.Recording.read(file, syntax.replace("jsonl", "json"), head)
+    if recording is None or not _has_plain_text(recording, syntax):
+        return None
+    try:
+        sample = interpret(recording.sample)
+    except FormatError:
+        return None
+    warnings = [it for it in sample.warnings if not _OF_ORDER.match(it)]
+    own, scale = syntax == "jsonl", 1
+    if not all(map(_OF_FORMS.match, warnings)) or (not own and _needs_all_values(sample)):
+        return None
+    if recording.times is not None and (syntax == "json" or recording.float_times):
+        scale, words = unit_of([it if recording.float_times else int(it) for it in recording.times])
+        if words not in warnings:
+            return None
+    found = recording.rows(sorted(sample.operations, key=attrgetter("index")), scale, not own)
+    if found is None:
+        return None
+    rows, tied_rows, order, repeats = found
+    if own and order == "untimed" and recording.has_nemesis:
+        return None  # Its events count in the places of the others.
+    warnings += _order_warnings(recording, Columns(rows), order, own=own)
+    untied = None
+    if tied_rows is not None and syntax == "json" and recording.lacks_index:
+        untied = History(Columns(tied_rows))
+    history = History(Columns(rows), tuple(warnings), order != "untimed")
+    return Plain(replace(history, untied=untied), repeats and syntax == "json")
+
+
+def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
+    """Whether the names of all fields and all letters are those that the core can handle."""
+    names = [it for it in recording.names if it != "position" or syntax != "jsonl"]
+    if recording.nested or any(version_names(tuple(names))):
+        return False
+    if syntax == "json" and any(
+        it != "result" and (unusual_fields((it,)) or other_fields({it: 0}, event=True))
+        for it in names
+    ):
+        return False
+    sample = recording.sample.decode(errors="replace")
+    return (
+        ESCAPED_ACCENT not in recording.sample
+        and unicodedata.is_normalized("NFC", f"{sample}\n{recording.foreign_texts}")
+        and not may_expire(names, sample)
+    )
+
+
+def _needs_all_values(sample: History) -> bool:
+    """Whether the meaning of another tool's history may depend on more than the forms."""
+    operations: Sequence[Operation] = sample.operations
+    tokens = any(it.call.f in ("acquire", "release") and it.result is not None for it in operations)
+    return bool(
+        tokens or sample.versions or sample.sums or sample.unread or may_have_versions(operations)
+    )
+
+
+def _order_warnings(
+    recording: Recording, operations: Columns, order: str, *, own: bool
+) -> Iterator[str]:
+    if recording.again is not None and not own:
+        process, index, before, count = recording.again
+        f = having(operations, "index", [before])[0].call.f
+        yield calls_again(process_of(process), index, f, before, count)
+    if order == "tied" and not own:
+        yield TIED
+    if order == "unsorted":
+        yield goes_back("times")

@@ -1,0 +1,7 @@
+//! A history as columns of numbers, and its conversion from and to Python objects.
+
+pub mod objects;
+pub mod queries;
+pub mod rows;
+pub mod table;
+pub mod values;

@@ -1,0 +1,205 @@
+//! Some rows of a table, as a Python class. `harness.core.columns` wraps it.
+
+use super::table::{Table, NEVER};
+use super::values::{compared, Value};
+use super::{objects, queries};
+use pyo3::exceptions::{PyIndexError, PyValueError};
+use pyo3::prelude::*;
+use rustc_hash::FxHashSet;
+use std::sync::Arc;
+
+#[pyclass(frozen, skip_from_py_object)]
+#[derive(Clone)]
+pub struct Rows {
+    pub table: Arc<Table>,
+    pub rows: Arc<Vec<u32>>,
+}
+
+impl Rows {
+    pub fn all(table: Table) -> Rows {
+        Rows { rows: Arc::new((0..table.form.len() as u32).collect()), table: Arc::new(table) }
+    }
+
+    /// Other rows of the same table.
+    pub fn with(&self, rows: Vec<u32>) -> Rows {
+        Rows { table: self.table.clone(), rows: Arc::new(rows) }
+    }
+
+    fn filtered(&self, mut wanted: impl FnMut(usize) -> bool) -> Rows {
+        self.with(self.rows.iter().copied().filter(|row| wanted(*row as usize)).collect())
+    }
+
+    fn numbers_of(&self, column: &str) -> PyResult<&[i64]> {
+        match column {
+            "index" => Ok(&self.table.index),
+            "start" => Ok(&self.table.start),
+            "end" => Ok(&self.table.end),
+            _ => Err(PyValueError::new_err("unknown column")),
+        }
+    }
+
+    fn values_of(&self, column: &str) -> PyResult<Box<dyn Fn(usize) -> Value + '_>> {
+        let table = &self.table;
+        match column {
+            "key" => Ok(Box::new(|row| compared(table.key[row]))),
+            "written" => Ok(Box::new(|row| compared(table.written(row as u32)))),
+            "result" => Ok(Box::new(|row| compared(table.result[row]))),
+            _ => Err(PyValueError::new_err("unknown column")),
+        }
+    }
+
+    fn same_table(&self, other: &Rows) -> PyResult<()> {
+        let same = Arc::ptr_eq(&self.table.values, &other.table.values);
+        same.then_some(()).ok_or_else(|| PyValueError::new_err("the rows are of another history"))
+    }
+}
+
+#[pymethods]
+impl Rows {
+    /// The rows of Python operations. None if the core cannot represent them.
+    #[staticmethod]
+    fn of(operations: Vec<Bound<'_, PyAny>>) -> Option<Rows> {
+        objects::table_of(&operations).map(Rows::all)
+    }
+
+    fn __len__(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// The rows from place `first` to before place `last`.
+    fn part(&self, first: usize, last: usize) -> PyResult<Rows> {
+        let rows =
+            self.rows.get(first..last).ok_or_else(|| PyIndexError::new_err("no such row"))?;
+        Ok(self.with(rows.to_vec()))
+    }
+
+    /// The places of the rows in the whole table.
+    fn places(&self) -> &[u32] {
+        &self.rows
+    }
+
+    /// The Python objects. `types` are `Operation`, `Call`, and the three outcomes.
+    fn operations<'py>(&self, types: [Bound<'py, PyAny>; 5]) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        objects::operations(&self.table, &self.rows, &types)
+    }
+
+    /// The first row of each form, and the number of rows of each form.
+    fn samples(&self) -> (Rows, Vec<usize>) {
+        let mut counts = vec![0; self.table.forms.len()];
+        let form = |row: usize| self.table.form[row] as usize;
+        let first = self.filtered(|row| {
+            counts[form(row)] += 1;
+            counts[form(row)] == 1
+        });
+        let counts = first.rows.iter().map(|row| counts[form(*row as usize)]).collect();
+        (first, counts)
+    }
+
+    /// The rows with the forms of those `samples` that are `wanted`.
+    fn like(&self, samples: &Rows, wanted: Vec<bool>) -> PyResult<Rows> {
+        self.same_table(samples)?;
+        let mut forms = vec![false; self.table.forms.len()];
+        for (row, wanted) in samples.rows.iter().zip(wanted) {
+            forms[self.table.form[*row as usize] as usize] = wanted;
+        }
+        Ok(self.filtered(|row| forms[self.table.form[row] as usize]))
+    }
+
+    /// The rows with a number from `low` to `high` in a column.
+    fn between(&self, column: &str, low: i64, high: i64) -> PyResult<Rows> {
+        let numbers = self.numbers_of(column)?;
+        Ok(self.filtered(|row| (low.max(NEVER + 1)..=high).contains(&numbers[row])))
+    }
+
+    /// The rows whose start is in one of some periods, which do not include their ends.
+    fn called_within(&self, mut periods: Vec<(i64, i64)>) -> Rows {
+        periods.sort_unstable();
+        let start = |row: &u32| self.table.start[*row as usize];
+        let (mut rows, mut rest) = (Vec::new(), &self.rows[..]);
+        for (since, until) in periods {
+            rest = &rest[rest.partition_point(|it| start(it) < since)..];
+            let within;
+            (within, rest) = rest.split_at(rest.partition_point(|it| start(it) < until));
+            rows.extend_from_slice(within);
+        }
+        self.with(rows)
+    }
+
+    /// The highest number in a column.
+    fn highest(&self, column: &str) -> PyResult<Option<i64>> {
+        let numbers = self.numbers_of(column)?;
+        Ok(self.rows.iter().map(|row| numbers[*row as usize]).max().filter(|it| *it != NEVER))
+    }
+
+    /// The rows with one of some values in a column, or the other rows. None if the core cannot
+    /// compare the values.
+    fn having(
+        &self,
+        column: &str,
+        wanted: Vec<Bound<'_, PyAny>>,
+        others: bool,
+    ) -> PyResult<Option<Rows>> {
+        if column == "index" {
+            let wanted: FxHashSet<i64> = wanted.iter().filter_map(|it| it.extract().ok()).collect();
+            return Ok(Some(
+                self.filtered(|row| wanted.contains(&self.table.index[row]) != others),
+            ));
+        }
+        let mut numbers = FxHashSet::default();
+        for value in &wanted {
+            match objects::known_value(value, &self.table.values) {
+                None => return Ok(None),
+                Some(number) => numbers.insert(number),
+            };
+        }
+        let value = self.values_of(column)?;
+        Ok(Some(self.filtered(|row| numbers.contains(&value(row)) != others)))
+    }
+
+    /// The rows of each key.
+    fn by_key(&self) -> Vec<Rows> {
+        queries::by_key(&self.table, &self.rows).into_iter().map(|it| self.with(it)).collect()
+    }
+
+    /// The first row for each value in a column.
+    fn distinct(&self, column: &str) -> PyResult<Rows> {
+        let (value, mut seen) = (self.values_of(column)?, FxHashSet::default());
+        Ok(self.filtered(|row| seen.insert(value(row))))
+    }
+
+    /// The rows whose result none of the rows `changes` writes.
+    fn unwritten(&self, changes: &Rows) -> PyResult<Rows> {
+        self.same_table(changes)?;
+        let (written, result) = (self.values_of("written")?, self.values_of("result")?);
+        let given: FxHashSet<Value> = changes.rows.iter().map(|it| written(*it as usize)).collect();
+        Ok(self.filtered(|row| !given.contains(&result(row))))
+    }
+
+    /// The same rows, with other names for some functions.
+    fn renamed(&self, names: std::collections::HashMap<String, String>) -> Rows {
+        let mut table = Table::clone(&self.table);
+        for form in &mut table.forms {
+            form.f = names.get(&form.f).unwrap_or(&form.f).clone();
+        }
+        Rows { table: Arc::new(table), rows: self.rows.clone() }
+    }
+
+    /// The same rows, with a new number for a process after each unanswered call. None if
+    /// the numbers are too high.
+    fn with_renumbered_clients(&self) -> Option<Rows> {
+        let table = Arc::new(queries::with_renumbered_clients(&self.table, &self.rows)?);
+        Some(Rows { table, rows: self.rows.clone() })
+    }
+
+    /// The same rows in another version of the table.
+    fn within(&self, other: &Rows) -> PyResult<Rows> {
+        self.same_table(other)?;
+        Ok(Rows { table: other.table.clone(), rows: self.rows.clone() })
+    }
+
+    /// The index and the delay of each of these reads that is stale because of `writes`.
+    fn delays(&self, writes: &Rows) -> PyResult<Vec<(i64, i64)>> {
+        self.same_table(writes)?;
+        Ok(queries::delays(&self.table, &self.rows, &writes.rows))
+    }
+}

@@ -1,0 +1,283 @@
+//! The values of operations. Equal values have the same number, also within lists.
+
+use hashbrown::HashTable;
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use std::hash::BuildHasher;
+
+/// The number of a value. Small whole numbers need no entry: they have the highest bit set.
+pub type Value = u32;
+
+pub const NIL: Value = 0;
+pub const FALSE: Value = 1;
+pub const TRUE: Value = 2;
+const SMALL: u32 = 1 << 31;
+
+/// The content of a value.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Data<'a> {
+    Nil,
+    Bool(bool),
+    Int(i64),
+    /// Never a whole number.
+    Float(f64),
+    /// UTF-8. A keyword begins with its colon.
+    Text(&'a [u8]),
+    List(&'a [Value]),
+    /// The source text of a value that only Python can read, such as a map.
+    Unusual(&'a [u8]),
+}
+
+/// The type of a value, as far as the meaning of a history can depend on it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+enum Type {
+    Nil,
+    False,
+    True,
+    Int,
+    Float,
+    EmptyText,
+    /// A text such as `"12"` (`harness.core.text_numbers`).
+    NumberText,
+    Text,
+    Unusual,
+    List,
+}
+
+/// The number of the form of a value: its type and, for a list, the forms of its items.
+pub type Form = u32;
+
+/// Up to this length, the form of a list has the form of each item. Otherwise it has only the set
+/// of the types within the list.
+const SHORT: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
+struct ListForm {
+    /// A bit for each type within the list, at any depth.
+    types: u16,
+    has_lists: bool,
+    /// Whether the list may be a transaction or contain one: it begins with a list, or has lists
+    /// within lists.
+    nested: bool,
+    /// At most `SHORT + 1`.
+    length: u8,
+    items: [Form; SHORT],
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    form: Form,
+    start: u32,
+    length: u32,
+}
+
+/// All values of a history.
+pub struct Values {
+    entries: Vec<Entry>,
+    bytes: Vec<u8>,
+    items: Vec<Value>,
+    /// Each value with its hash, so that the table can grow without reading the values.
+    known: HashTable<(Value, u32)>,
+    lists: Vec<ListForm>,
+    list_forms: FxHashMap<ListForm, Form>,
+}
+
+impl Values {
+    pub fn new() -> Self {
+        let constant = |it: Type| Entry { form: it as Form, start: 0, length: 0 };
+        Values {
+            entries: [Type::Nil, Type::False, Type::True].map(constant).to_vec(),
+            bytes: Vec::new(),
+            items: Vec::new(),
+            known: HashTable::new(),
+            lists: Vec::new(),
+            list_forms: FxHashMap::default(),
+        }
+    }
+
+    /// The number of a value. None if there are too many values for 32 bits.
+    #[inline]
+    pub fn add(&mut self, data: Data) -> Option<Value> {
+        if let Some(value) = without_entry(data) {
+            return Some(value);
+        }
+        let hash = hash(data);
+        self.lookup(data, hash).or_else(|| self.insert(data, hash))
+    }
+
+    /// The number of a value, if it has one.
+    pub fn find(&self, data: Data) -> Option<Value> {
+        without_entry(data).or_else(|| self.lookup(data, hash(data)))
+    }
+
+    #[inline]
+    fn lookup(&self, data: Data, hash: u32) -> Option<Value> {
+        let same = |it: &(Value, u32)| it.1 == hash && self.get(it.0) == data;
+        self.known.find(widened(hash), same).map(|it| it.0)
+    }
+
+    fn insert(&mut self, data: Data, hash: u32) -> Option<Value> {
+        let mut store = |kind: Type, bytes: &[u8]| {
+            self.bytes.extend_from_slice(bytes);
+            (kind as Form, self.bytes.len(), bytes.len())
+        };
+        let (form, end, length) = match data {
+            Data::Int(number) => store(Type::Int, &number.to_ne_bytes()),
+            Data::Float(number) => store(Type::Float, &number.to_ne_bytes()),
+            Data::Text([]) => store(Type::EmptyText, &[]),
+            Data::Text(text) if is_number(text) => store(Type::NumberText, text),
+            Data::Text(text) => store(Type::Text, text),
+            Data::Unusual(text) => store(Type::Unusual, text),
+            Data::List(items) => {
+                self.items.extend_from_slice(items);
+                (self.list_form(items), self.items.len(), items.len())
+            }
+            Data::Nil | Data::Bool(_) => unreachable!("constants have their entries"),
+        };
+        let value = u32::try_from(self.entries.len()).ok().filter(|it| *it < SMALL)?;
+        let (end, length) = (u32::try_from(end).ok()?, length as u32);
+        self.entries.push(Entry { form, start: end - length, length });
+        self.known.insert_unique(widened(hash), (value, hash), |it| widened(it.1));
+        Some(value)
+    }
+
+    fn list_form(&mut self, items: &[Value]) -> Form {
+        let mut form = ListForm { length: items.len().min(SHORT + 1) as u8, ..Default::default() };
+        for (place, item) in items.iter().enumerate() {
+            match self.list(*item) {
+                None => form.types |= 1 << self.form(*item),
+                Some(inner) => {
+                    form.types |= inner.types;
+                    form.has_lists = true;
+                    form.nested |= place == 0 || inner.has_lists;
+                }
+            }
+        }
+        if items.len() <= SHORT && !form.nested {
+            for (place, item) in items.iter().enumerate() {
+                form.items[place] = self.form(*item);
+            }
+        }
+        *self.list_forms.entry(form).or_insert_with(|| {
+            self.lists.push(form);
+            Type::List as Form + self.lists.len() as Form - 1
+        })
+    }
+
+    #[inline]
+    pub fn get(&self, value: Value) -> Data<'_> {
+        if value >= SMALL {
+            return Data::Int((value - SMALL).into());
+        }
+        let Entry { form, start, length } = self.entries[value as usize];
+        let range = start as usize..(start + length) as usize;
+        if form >= Type::List as Form {
+            return Data::List(&self.items[range]);
+        }
+        let bytes = &self.bytes[range];
+        let number = || bytes.try_into().expect("a number has eight bytes");
+        match form {
+            _ if value == NIL => Data::Nil,
+            _ if value <= TRUE => Data::Bool(value == TRUE),
+            _ if form == Type::Int as Form => Data::Int(i64::from_ne_bytes(number())),
+            _ if form == Type::Float as Form => Data::Float(f64::from_ne_bytes(number())),
+            _ if form == Type::Unusual as Form => Data::Unusual(bytes),
+            _ => Data::Text(bytes),
+        }
+    }
+
+    #[inline]
+    pub fn form(&self, value: Value) -> Form {
+        if value >= SMALL {
+            return Type::Int as Form;
+        }
+        self.entries[value as usize].form
+    }
+
+    #[inline]
+    fn list(&self, value: Value) -> Option<&ListForm> {
+        self.lists.get(self.form(value).checked_sub(Type::List as Form)? as usize)
+    }
+
+    /// The items of a list of two.
+    #[inline]
+    pub fn pair(&self, value: Value) -> Option<(Value, Value)> {
+        match self.get(value) {
+            Data::List(&[first, second]) => Some((first, second)),
+            _ => None,
+        }
+    }
+
+    /// Whether the number of a value does not show which values are equal to it in Python. This is
+    /// so for unusual values, and for lists with true or false, which are equal to 1 and 0.
+    #[inline]
+    pub fn is_unusual(&self, value: Value) -> bool {
+        const TYPES: u16 =
+            1 << Type::Unusual as u8 | 1 << Type::False as u8 | 1 << Type::True as u8;
+        match self.list(value) {
+            Some(list) => list.types & TYPES != 0,
+            None => self.form(value) == Type::Unusual as Form,
+        }
+    }
+
+    /// Whether a value may be a transaction, or contain one.
+    pub fn is_nested(&self, value: Value) -> bool {
+        self.list(value).is_some_and(|it| it.nested)
+    }
+
+    /// All texts that are not ASCII.
+    pub fn foreign_texts(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.entries.len() as Value).filter_map(|it| match self.get(it) {
+            Data::Text(text) if !text.is_ascii() => Some(text),
+            _ => None,
+        })
+    }
+}
+
+/// The value for comparisons. In Python, true is equal to 1, and false to 0.
+#[inline]
+pub fn compared(value: Value) -> Value {
+    match value {
+        FALSE => SMALL,
+        TRUE => SMALL + 1,
+        _ => value,
+    }
+}
+
+#[inline]
+fn without_entry(data: Data) -> Option<Value> {
+    match data {
+        Data::Nil => Some(NIL),
+        Data::Bool(truth) => Some(if truth { TRUE } else { FALSE }),
+        Data::Int(number) if (0..i64::from(SMALL - 1)).contains(&number) => {
+            Some(SMALL + number as u32)
+        }
+        _ => None,
+    }
+}
+
+#[inline]
+fn hash(data: Data) -> u32 {
+    (match data {
+        Data::Int(number) => FxBuildHasher.hash_one(number),
+        Data::Float(number) => FxBuildHasher.hash_one(number.to_bits()),
+        Data::Text(text) | Data::Unusual(text) => FxBuildHasher.hash_one(text),
+        Data::List(items) => FxBuildHasher.hash_one(items),
+        Data::Nil | Data::Bool(_) => 0,
+    }) as u32
+}
+
+/// The hash table needs random bits at both ends of 64.
+#[inline]
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
+/// Whether a text is a number for `harness.core.text_numbers`.
+fn is_number(text: &[u8]) -> bool {
+    let digits =
+        |it: &[u8], most| (1..=most).contains(&it.len()) && it.iter().all(u8::is_ascii_digit);
+    let mut parts = text.strip_prefix(b"-").unwrap_or(text).splitn(2, |it| *it == b'.');
+    parts.next().is_some_and(|whole| digits(whole, 18) && (whole[0] != b'0' || whole.len() == 1))
+        && parts.next().is_none_or(|fraction| digits(fraction, 15))
+}

@@ -1,0 +1,253 @@
+"""Compares the compiled reader with the reader in Python, on random files or on recorded ones.
+
+    python -m tests.fuzz_reader --count 100000 [--seed 1]
+    python -m tests.fuzz_reader --folder FOLDER
+
+Both must give the same operations, warnings and errors, and the same verdict with the same words.
+It prints the first file with a difference.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import random
+import sys
+import tempfile
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from harness.core.columns import Columns
+from harness.core.errors import HarnessError
+from harness.histories.formats import read_history, read_in_python
+from harness.histories.source import read_bytes
+from harness.runs.judge_history import judge_history
+from harness.runs.run_checks import Choices
+
+
+@dataclass(frozen=True)
+class Raw:
+    """A value as it is written in EDN and in JSON."""
+
+    edn: str
+    json: str
+
+
+def keyword(name):
+    return Raw(f":{name}", f'"{name}"')
+
+
+NUMBERS = [0, 1, 2, 3]
+POOLS = [
+    *[NUMBERS] * 4,
+    ["a", "b", "", "c d"],
+    ["1", "2", "12a", "-3.5"],
+    [1, "1", 2, "2", None],
+    [True, False, 0, 1],
+    [-1, 2**31 - 1, 2**31, 2**63 - 1, 1.5, Raw("2.0", "2e0")],
+    ["é", 'a"b', "x\\y\n", "ok", "timeout", "(nil)", "not found", "b'a'"],
+    [[1, 2], [None, 1], [1, None], [], [1], [1, 2, 3], [1, "2", 3, 4], 1],
+]
+ODD = [
+    *(2**64, 1e300, "e\u0301", "\u00e9", [True, 1], [[1, 2], 3], [["r", 1, None]], "1\u0663"),
+    *(Raw("{:value 1}", '{"value": 1}'), Raw("#{10 9 100}", "[]"), Raw("#{:a 1}", "NaN")),
+    *(Raw("007", "-0"), Raw("1N", "1E2"), Raw("\\a", '"\\u0061"'), Raw("(1 2)", "[1 ,2]")),
+    *(Raw('#inst "2020"', '"\\/"'), Raw("1/2", "0.10"), Raw("sym", '":a"'), Raw("##Inf", "1.")),
+]
+ERRORS = [
+    *(None, None, keyword("timeout"), keyword("mismatch"), keyword("not-found"), "no leader"),
+    *([keyword("mismatch"), 1], Raw("{:type :timeout}", '{"code": 404}'), 404),
+]
+FUNCTIONS = [
+    *[("read", "write", "cas")] * 4,
+    *(("read", "write"), ("get", "put", "delete"), ("get", "put", "append"), ("get", "set")),
+    *(("read", "add"), ("read", "incr", "decr"), ("enqueue", "dequeue", "drain")),
+    *(("acquire", "release"), ("lock", "unlock"), ("Read", "WRITE", "update")),
+]
+READS = ("read", "get", "Read", "dequeue", "drain")
+FIELDS = ["latency", "version", "position", "ttl", "client", "id", "result", "of", "exception"]
+CLOCKS = [(0, 1), (0, 1000), (1_700_000_000_000, 1), (1_700_000_000, 0.25), (-5, 0.001)]
+
+
+def random_events(rng):
+    """The events of a short history. Most choices hold for the whole history."""
+
+    def chance(usual):
+        return rng.choice([0, 0, 0, usual])
+
+    pool, functions = rng.choice(POOLS), rng.choice(FUNCTIONS)
+    keys = rng.choice([[0, 1, 2], ["x", "y"], [1, "1", True]])
+    keyed = rng.choice(["", "", "field", "pair", "pair"])
+    names = rng.choice([*[[0, 1, 2]] * 6, ["a", "b", ":a"], [0, "b", 10**6], ["0", "1", "2"]])
+    now, tick = rng.choice(CLOCKS)
+    steps = rng.choice([[1, 2], [1, 2], [0, 0, 1], [1, 1, 1, -1]])
+    timed, indexed, nodes = rng.random() < 0.7, rng.random() < 0.5, rng.random() < 0.3
+    odd, sloppy, nemesis, wrong = chance(0.03), chance(0.04), chance(0.1), chance(0.2)
+    extra, renames, fills = rng.choice([*[None] * 30, *FIELDS]), rng.random() < 0.7, chance(1)
+    events, pending, held = [], {}, {}
+
+    def value():
+        return rng.choice(ODD if rng.random() < odd else pool)
+
+    def add(event):
+        nonlocal now
+        now += tick * rng.choice(steps)
+        event |= {"time": now} if timed else {}
+        event |= {"index": len(events)} if indexed else {}
+        event |= {"node": rng.choice(["n1", "n2"])} if nodes else {}
+        event |= {extra: value()} if extra and rng.random() < 0.8 else {}
+        if rng.random() < sloppy:
+            name = rng.choice([*event])
+            event = {**event, name: value()} if rng.random() < 0.5 else event
+            event.pop(rng.choice([*event]) if rng.random() < 0.5 else None, None)
+        events.append(event)
+
+    def of_client(process, kind, f, key, content):
+        content = [key, content] if keyed == "pair" and rng.random() >= sloppy else content
+        event = {"process": process, "type": keyword(kind), "f": keyword(f), "value": content}
+        return event | ({"key": key} if keyed == "field" else {})
+
+    for _ in range(rng.choice([3, 20, 60, 150])):
+        place = rng.randrange(len(names))
+        process = names[place]
+        if rng.random() < nemesis:
+            what = {"f": keyword("start"), "value": rng.choice([None, *ODD])}
+            add({"process": keyword("nemesis"), "type": keyword("info"), **what})
+        elif process not in pending:
+            f, key = rng.choice(functions), rng.choice(keys) if keyed else None
+            given = [value(), value()] if f in ("cas", "update") else value()
+            given = None if f in (*READS, "acquire", "release") and not fills else given
+            pending[process] = f, key, given
+            add(of_client(process, "invoke", f, key, given))
+        else:
+            f, key, answer = pending.pop(process)
+            kind = rng.choice(["ok"] * 6 + ["fail", "info"])
+            if f == "cas" and held.get(key) != answer[0] and kind == "ok":
+                kind = "fail"
+            if kind == "ok":
+                held[key] = held.get(key) if f in READS else answer[1] if f == "cas" else answer
+                answer = held[key] if f in READS else answer
+            event = of_client(process, kind, f, key, value() if rng.random() < wrong else answer)
+            if kind != "ok" and (error := rng.choice(ERRORS)) is not None:
+                event["error" if rng.random() < 0.8 else "value"] = error
+            add(event)
+            if kind == "info" and renames and isinstance(process, int):
+                names = [it + 3 if it == process else it for it in names]
+    return events
+
+
+def as_edn(value):
+    match value:
+        case Raw():
+            return value.edn
+        case None:
+            return "nil"
+        case list():
+            return f"[{' '.join(map(as_edn, value))}]"
+        case dict():
+            return "{" + ", ".join(f":{name} {as_edn(it)}" for name, it in value.items()) + "}"
+    return json.dumps(value, ensure_ascii=False)
+
+
+def as_json(value):
+    match value:
+        case Raw():
+            return value.json
+        case list():
+            return f"[{', '.join(map(as_json, value))}]"
+        case dict():
+            return "{" + ", ".join(f'"{name}": {as_json(it)}' for name, it in value.items()) + "}"
+    return json.dumps(value, ensure_ascii=False)
+
+
+def random_file(rng):
+    """The content of a file in one of the formats. Some files are damaged."""
+    events = random_events(rng)
+    match rng.choice(["edn", "edn", "json", "json", "jsonl", "log"]):
+        case "edn":
+            tag = rng.choice(["", "", "#jepsen.history.Op"])
+            left, between, right = rng.choice(
+                [("", "\n", "\n"), ("", "\n", ""), ("[", "\n ", "]\n"), ("; x\n(", " ", ")")]
+            )
+            text = left + between.join(tag + as_edn(it) for it in events) + right
+        case "json":
+            left, between, right = rng.choice([("", "\n", "\n"), ("[\n", ",\r\n", "\n]")])
+            text = left + between.join(map(as_json, events)) + right
+        case "jsonl":
+            header = {"format": "quorum-harness-history", "origin_monotonic_ns": rng.randrange(2)}
+            text = "".join(f"{as_json(it)}\n" for it in [header, *events])
+        case _:
+            head, blank = rng.choice(["", "INFO  jepsen.util - "]), rng.choice(["\t", "  "])
+            names = ("process", "type", "f", "value", "error")
+            rows = ([as_edn(it[name]) for name in names if name in it] for it in events)
+            text = "".join(f"{head}{blank.join(row)}\n" for row in rows)
+    raw = text.encode()
+    at = rng.randrange(len(raw))
+    damage = rng.choice([b"", *(bytes([it]) for it in b' \n,:;"\\#[]{}(0-.e\xff\x00')])
+    changes = [raw[:at], raw[:at] + damage + raw[at + rng.randrange(2) :], b"\xef\xbb\xbf" + raw]
+    return rng.choice([*changes, changes[1], *[raw] * 12])
+
+
+def _read(read):
+    """A recorded history, and what has to be equal. `repr` distinguishes true from 1."""
+    try:
+        recorded = read()
+    except HarnessError as error:
+        return None, str(error)
+    history = recorded.history
+    untied = history.untied and [*history.untied.operations]
+    rest = replace(history, operations=(), warnings=tuple(sorted(history.warnings)), untied=None)
+    return recorded, (recorded.format, recorded.header, repr([*history.operations]), untied, rest)
+
+
+def _verdict(path, recorded):
+    try:
+        record = judge_history(path, recorded, Choices()).record
+    except HarnessError as error:
+        return str(error)
+    return record.ending, sorted(record.history.warnings), record.history.outcomes()
+
+
+def compare(path, *, verdicts=True):
+    """Whether the compiled core has read a file. Raises AssertionError if Python differs."""
+    fast, found = _read(lambda: read_history(path))
+    slow, wanted = _read(lambda: read_in_python(read_bytes(path), path))
+    assert found == wanted, f"{found}\n{wanted}"
+    compiled = fast is not None and isinstance(fast.history.operations, Columns)
+    if compiled and verdicts:
+        # A new history, because its Python objects would hide mistakes of the columns.
+        found, wanted = _verdict(path, read_history(path)), _verdict(path, slow)
+        assert found == wanted, f"{found}\n{wanted}"
+    return compiled
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--count", type=int, default=10_000)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--folder", type=Path, help="compare the files in it instead")
+    options = parser.parse_args()
+
+    def files(folder):
+        if options.folder:
+            yield from sorted(it for it in options.folder.rglob("*") if it.is_file())
+            return
+        for number in range(options.count):
+            path = Path(folder) / "history"
+            path.write_bytes(random_file(random.Random(f"{options.seed} {number}")))
+            yield path
+
+    compiled = []
+    with tempfile.TemporaryDirectory() as folder:
+        for path in files(folder):
+            try:
+                compiled.append(compare(path))
+            except AssertionError as error:
+                print(path, path.read_bytes()[:30_000].decode(errors="replace"), error, sep="\n")
+                return 1
+    print(f"No difference in {len(compiled):,} files. The core has read {sum(compiled):,}.")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
