@@ -81,3 +81,14 @@ class Recording:
     def rows(
         self, sample: list[Operation], scale: int, separate: bool
     ) -> tuple[Rows, Rows | None, str, bool] | None: ...
+
+class Levels:
+    def __init__(self, problem: Problem, processes: list[int]) -> None: ...
+    @property
+    def is_register(self) -> bool: ...
+    def decide(
+        self,
+        rules: list[tuple[bool, int, int, int]],
+        check_budget: Callable[[], None],
+        patience: int | None,
+    ) -> tuple[bool | None, list[int]]: ...

@@ -4,6 +4,7 @@ mod antichain;
 mod groups;
 mod history;
 mod judge;
+mod levels;
 mod masks;
 mod methods;
 mod models;
@@ -93,5 +94,6 @@ fn quorum_harness_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<history::rows::Rows>()?;
     module.add_class::<read::Recording>()?;
     module.add_function(wrap_pyfunction!(judge::judge, module)?)?;
+    module.add_class::<levels::Levels>()?;
     module.add_function(wrap_pyfunction!(search, module)?)
 }
