@@ -2,7 +2,8 @@
 
     python -m tests.fuzz_levels --count 30000 [--seed 1]
 
-It prints the first small history with a difference.
+It tests the compiled core, if it is installed, and the Python code. With ``--medium``, it compares
+the two with each other on longer histories. It prints the first history with a difference.
 """
 
 from __future__ import annotations
@@ -11,11 +12,14 @@ import argparse
 import random
 import sys
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
+from unittest.mock import patch
 
 from harness.checker import parse_model
+from harness.checker.levels import prepared
 from harness.checker.levels.counterexample import counterexample
-from harness.checker.levels.search import satisfies
+from harness.checker.levels.decide import satisfies, violation
 from harness.checker.models.initial_states import own_work
 from harness.checker.models.model import Model, State
 from harness.checker.search.limits import Budget, LimitReached
@@ -23,7 +27,7 @@ from harness.core.operations import MISMATCH, Call, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
 from harness.core.verdict import LEVELS
-from tests.fuzz_checker import EXTRA, SUBJECTS, arbitrary, successors
+from tests.fuzz_checker import EXTRA, SUBJECTS, UNIQUE, arbitrary, random_history, successors
 
 READS = frozenset({"read", "get", "snapshot"})
 WRITES = frozenset({"write", "put", "add", "append", "delete", "enqueue", "increment"})
@@ -53,9 +57,13 @@ def must_precede(level: str, one: Operation, other: Operation) -> bool:
 
 
 def _reads(operation: Operation) -> bool:
-    if operation.call.f == "txn" and operation.outcome is Outcome.INFO:
-        return False  # the client never got the results of its reads
-    return operation.call.f not in WRITES
+    match operation.call.f, operation.call.value:
+        case "txn", _ if operation.outcome is Outcome.INFO:
+            return False  # the client never got the results of its reads
+        case "txn", (*steps,):
+            return any(isinstance(step, tuple) and step[0] == "r" for step in steps)
+        case f, _:
+            return f not in WRITES
 
 
 def _writes(operation: Operation) -> bool:
@@ -157,17 +165,63 @@ def disagreement(
         # An initial state that the operations may have written themselves proves nothing.
         doubtful = bool(possible) and all(it != model.init and is_own(it) for it in possible)
         expected = None if doubtful else bool(possible)
-        try:
-            satisfied = satisfies(operations, model, level, Budget(Limits()))
-        except LimitReached:
-            satisfied = None
-        if satisfied is not expected:
-            return f"{level}: satisfied should be {expected}, not {satisfied}"
-        shown = level == tuple(LEVELS)[len(operations) % len(LEVELS)]  # one of them is enough
-        if shown and not expected and model.initial_states is None and model.restrict is None:
-            part = counterexample(None, operations, model, level, Limits()).operations
-            if has_order([it for it in operations if it.index in part], model, level):
-                return f"{level}: the counterexample {part} has an order"
+        wrong = _mistake(operations, model, level, expected)
+        with without_core():
+            in_python = _mistake(operations, model, level, expected)
+        if wrong or in_python:
+            return f"{level}: {wrong}" if wrong else f"{level}, without the core: {in_python}"
+    return None
+
+
+def without_core() -> AbstractContextManager[object]:
+    """Within this context, the Python code decides the levels."""
+    return patch.object(prepared, "COMPILED", None)
+
+
+def _mistake(
+    operations: Sequence[Operation], model: Model, level: str, expected: bool | None
+) -> str | None:
+    try:
+        suspects = violation(operations, model, level, Budget(Limits()))
+    except LimitReached:
+        return None if expected is None else f"satisfied should be {expected}, not undecided"
+    if (suspects is None) is not expected:
+        return f"satisfied should be {expected}, not {suspects is None}"
+    shown = level == tuple(LEVELS)[len(operations) % len(LEVELS)]  # one of them is enough
+    if shown and suspects is not None and model.initial_states is None and model.restrict is None:
+        part = counterexample(None, operations, model, level, Limits(), suspects).operations
+        if has_order([it for it in operations if it.index in part], model, level):
+            return f"the counterexample {part} has an order"
+    return None
+
+
+def medium_case(seed: str) -> tuple[Sequence[Operation], Model]:
+    """A history that is too long for trying all orders, and its model."""
+    rng = random.Random(seed)
+    if rng.random() < 0.2:
+        return random_results(rng, 16), parse_model("cas-register")
+    subjects = [*SUBJECTS.values(), *UNIQUE.values()]
+    registers = [it for it in subjects if it.model.startswith(("register", "cas-register"))]
+    subject = rng.choice(registers if rng.random() < 0.8 else subjects)
+    history = random_history(
+        rng,
+        subject,
+        operations=rng.randrange(10, 60 if subject in registers else 12),
+        clients=rng.randrange(2, 6),
+        lost=rng.choice([0.0, 0.1]),
+        lies=rng.choice([0.03, 0.1]),
+    )
+    return history.operations, parse_model(subject.model)
+
+
+def difference(operations: Sequence[Operation], model: Model) -> str | None:
+    """Returns the first level that the core and the Python code decide differently, or None."""
+    for level in LEVELS:
+        with suppress(LimitReached):
+            in_core = satisfies(operations, model, level, Budget(Limits(time_s=0.1)))
+            with without_core():
+                if in_core != satisfies(operations, model, level, Budget(Limits(time_s=0.1))):
+                    return f"{level}: only the core finds that satisfied is {in_core}"
     return None
 
 
@@ -177,12 +231,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--count", type=int, default=30_000)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--size", type=int, default=7)
+    parser.add_argument("--medium", action="store_true")
     options = parser.parse_args(arguments)
     for number in range(options.count):
-        operations, model, initial_states = random_case(f"{options.seed}/{number}", options.size)
-        wrong = disagreement(operations, model, initial_states)
+        seed = f"{options.seed}/{number}"
+        if options.medium:
+            operations, model = medium_case(seed)
+            wrong = difference(operations, model)
+        else:
+            operations, model, initial_states = random_case(seed, options.size)
+            wrong = disagreement(operations, model, initial_states)
         if wrong:
-            print(f"seed {options.seed}/{number}, {model.name}: {wrong}", *operations, sep="\n  ")
+            print(f"seed {seed}, {model.name}: {wrong}", *operations, sep="\n  ")
             return 1
     print(f"{options.count} histories, {len(LEVELS)} levels each: no difference")
     return 0

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from typing import cast
-
-import networkx as nx
+from contextlib import suppress
+from typing import TYPE_CHECKING, cast
 
 from harness.checker.checks.results import in_key
 from harness.checker.explain.minimize import smallest
 from harness.checker.explain.phrases import did, had_happened, step
-from harness.checker.levels.growing import contradiction
+from harness.checker.levels.decide import Suspects, satisfies
 from harness.checker.levels.precedences import REAL_TIME, SESSION
-from harness.checker.levels.search import satisfies
 from harness.checker.levels.version_graph import (
     AT_FIRST,
     INITIAL,
@@ -25,7 +23,7 @@ from harness.checker.levels.version_graph import (
 )
 from harness.checker.models.model import Model
 from harness.checker.models.registry import parse_model
-from harness.checker.search.limits import Budget
+from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem, partition, to_problem
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import History, Operation
@@ -33,11 +31,17 @@ from harness.core.protocols import Limits
 from harness.core.values import Value, show
 from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly
 
+if TYPE_CHECKING:
+    import networkx as nx
+
 NO_LEGAL_ORDER = "no legal order"
 """The kind of a counterexample that violates every level."""
 
 SHRINK_S = 3.0
 """The time limit for making a counterexample smaller, in seconds."""
+
+SHORT = 5_000
+"""The most operations of a register that are shrunk if the suspects show no violation."""
 
 
 def order_graph(
@@ -57,6 +61,8 @@ def order_graph(
         UsageError: there is no such key, or it is not a register in which each value was written
             once.
     """
+    import networkx as nx  # It takes long to load.
+
     if model is None:
         raise UsageError("There is no graph, because the history has no model.")
     if isinstance(model, str):
@@ -75,16 +81,17 @@ def order_graph(
         return problem.operations[node].index if node > INITIAL else node
 
     graph: nx.DiGraph[int] = nx.DiGraph()
-    for node, about in versions.nodes.items():
+    for node, places in versions.places.items():
         value = model.describe(model.init)
         if node > INITIAL:
             value = problem.operations[node].words()
         elif node < INITIAL:
             value = model.describe(problem.table.states[INITIAL - 1 - node])
-        operations = tuple(problem.operations[place].index for place in about.get("places", ()))
+        operations = tuple(problem.operations[place].index for place in places)
         graph.add_node(index(node), value=value, operations=operations)
-    for (one, other), about in versions.edges.items():
-        graph.add_edge(index(one), index(other), because=_reason(about["because"], problem))
+    for one, others in versions.after.items():
+        for other, because in others.items():
+            graph.add_edge(index(one), index(other), because=_reason(because, problem))
     return graph
 
 
@@ -99,39 +106,26 @@ def counterexample(
     model: Model,
     level: str,
     limits: Limits,
-    problem: Problem | None = None,
+    suspects: Suspects,
 ) -> Anomaly:
     """The smallest part of one object's history that does not satisfy a level.
 
-    If the time is used up, the part may not be minimal. ``problem`` is the result of
-    ``to_problem``, if the caller has it already.
+    If the time is used up, the part may not be minimal. If the suspects do not show the violation
+    and the history is long, the anomaly has no operations.
     """
-    budget = Budget(limits.at_most(SHRINK_S))
-    problem = problem or to_problem(operations, model)
-    guess = contradiction(problem, level)
-
-    def reasons(problem: Problem) -> Sequence[Because]:
-        graph = version_graph(problem, level)
-        return () if graph is None else shortest_cycle(graph)
-
-    part = smallest(
-        operations,
-        model,
-        lambda part: not satisfies(part, model, level, budget),
-        [
-            problem.operations[place]
-            for place in guess or (place for it in reasons(problem) for place in it[:2])
-        ],
-    )
+    kind = f"{name(level)} broken" if "sequential" not in level else f"not {name(level)}"
+    part = _smallest_part(operations, model, level, Budget(limits.at_most(SHRINK_S)), suspects)
+    if not part:
+        return only_named(kind, key)
     problem = to_problem(part, model)
-    cycle = reasons(problem)
+    graph = version_graph(problem, level)
+    cycle = [] if graph is None else shortest_cycle(graph)
     mentioned = {place for it in cycle if it.why != REPLACED for place in it[:2]}
     cycle = [it for it in cycle if it.why != REPLACED or it.first not in mentioned]
     words = "; ".join(dict.fromkeys(_reason(it, problem) for it in cycle))
     words = words or "no order of these operations explains all answers"
-    kind = NO_LEGAL_ORDER
-    if not cycle or {SESSION, REAL_TIME} & {it.why for it in cycle}:
-        kind = f"{name(level)} broken" if "sequential" not in level else f"not {name(level)}"
+    if cycle and {SESSION, REAL_TIME}.isdisjoint(it.why for it in cycle):
+        kind = NO_LEGAL_ORDER
     last = max(part, key=lambda it: (it.end is not None, it.end or 0, it.index))
     return Anomaly(
         kind=kind,
@@ -142,6 +136,33 @@ def counterexample(
         key=cast("Value", key),
         at_ns=last.end,
     )
+
+
+def only_named(kind: str, key: Hashable) -> Anomaly:
+    """A violation without a counterexample."""
+    where = in_key(cast("Value", key))
+    return Anomaly(kind, f"{kind[0].upper()}{kind[1:]}{where}.", key=cast("Value", key))
+
+
+def _smallest_part(
+    operations: Sequence[Operation], model: Model, level: str, budget: Budget, suspects: Suspects
+) -> list[Operation]:
+    def fails(part: Sequence[Operation]) -> bool:
+        try:
+            return not satisfies(part, model, level, budget, limited=True)
+        except LimitReached:
+            budget.check()  # If there is time left, only this part is undecided.
+            return False
+
+    if suspects.closed:
+        unique = {it.index: it for it in suspects.operations}
+        part = sorted(unique.values(), key=lambda it: (it.start, it.index))
+        with suppress(LimitReached):
+            if fails(part):
+                return smallest(part, model, fails, ())
+        if len(operations) > SHORT:
+            return []
+    return smallest(operations, model, fails, suspects.operations)
 
 
 _UNEXPLAINED = {"release": "no client held then"}

@@ -11,18 +11,15 @@ A node between two successive results keeps the number of edges linear.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import TypeAlias
 
+from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import precedences
 from harness.checker.models.model import Action
 from harness.checker.search.problem import Problem
 from harness.core.values import Value
-
-STARTS = 20
-"""The search for a short cycle starts from at most this many operations."""
 
 Elements: TypeAlias = tuple[Value, ...] | frozenset[Value]
 """The result of a read: a tuple for a list, a frozenset for a set."""
@@ -126,40 +123,4 @@ def _cycle(after: list[list[int]], problem: Problem, level: str) -> list[int]:
     count = len(problem.classes)
     for one, other, _ in precedences(problem, level, range(count)):
         after[one].append(other)
-    waiting = [0] * len(after)
-    for following in after:
-        for node in following:
-            waiting[node] += 1
-    ready = [node for node, before in enumerate(waiting) if not before]
-    for node in ready:  # grows
-        for other in after[node]:
-            waiting[other] -= 1
-            if not waiting[other]:
-                ready.append(other)
-    # Each node that is left follows another one that is left, so going back leads to a cycle.
-    before = {other: node for node, them in enumerate(after) if waiting[node] for other in them}
-    seen: dict[int, None] = {}
-    node = next(iter(before), -1)
-    while before and node not in seen:
-        seen[node] = None
-        node = before[node]
-    cycle = [*seen][[*seen].index(node) :] if seen else []
-    for start in cycle[:STARTS]:
-        cycle = min(cycle, _way_back(start, after), key=len)
-    return [node for node in cycle if node < count]
-
-
-def _way_back(start: int, after: Sequence[Sequence[int]]) -> list[int]:
-    """The shortest cycle through a node that is on a cycle."""
-    came = {start: start}
-    queue = deque([start])
-    while start not in after[queue[0]]:
-        node = queue.popleft()
-        for other in after[node]:
-            if other not in came:
-                came[other] = node
-                queue.append(other)
-    path = [queue[0]]
-    while path[-1] != start:
-        path.append(came[path[-1]])
-    return path
+    return [node for node in short_cycle(dict(enumerate(after))) if node < count]

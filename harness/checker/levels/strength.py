@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeAlias, TypeVar, cast
+from typing import TypeAlias, TypeVar
 
-from harness.checker.checks.results import in_key
-from harness.checker.levels.counterexample import NO_LEGAL_ORDER, counterexample, name
-from harness.checker.levels.search import satisfies
+from harness.checker.levels.counterexample import NO_LEGAL_ORDER, counterexample, name, only_named
+from harness.checker.levels.decide import Suspects, violation
+from harness.checker.levels.prepared import prepare
 from harness.checker.models.model import Model
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.problem import to_problem
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
-from harness.core.values import Value
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Strength, Verdict
 
 R = TypeVar("R", bound=CheckResult)
@@ -27,12 +25,6 @@ IMPLIED: Mapping[str, Sequence[str]] = {
     **dict.fromkeys(GUARANTEES[:-1], GUARANTEES[-1:]),
 }
 """Level → the levels that it directly implies."""
-
-MOST = 5_000
-"""A search decides the levels only for objects with at most this many operations.
-
-It would keep a set of operations for each state that it visits.
-"""
 
 LEVEL_S = 3.0
 """The time limit for deciding one level, in seconds.
@@ -59,9 +51,9 @@ def strength(
         limits: time and memory.
         several: whether the history has more than one object.
     """
-    problems = {key: to_problem(operations, model) for key, operations in parts.items()}
+    prepared = {key: prepare(operations, model) for key, operations in parts.items()}
     levels: dict[str, Verdict] = {}
-    violated: dict[str, Hashable] = {}
+    violated: dict[str, tuple[Hashable, Suspects]] = {}
     for level in WEAKER:
         levels[level] = Verdict.VALID
         if any(levels[it] is Verdict.VALID for it in levels if level in IMPLIED.get(it, ())):
@@ -69,8 +61,9 @@ def strength(
         budget = Budget(limits.at_most(LEVEL_S))
         for key, operations in parts.items():
             try:
-                if not satisfies(operations, model, level, budget, problems[key], MOST):
-                    levels[level], violated[level] = Verdict.INVALID, key
+                suspects = violation(operations, model, level, budget, prepared[key], limited=True)
+                if suspects is not None:
+                    levels[level], violated[level] = Verdict.INVALID, (key, suspects)
                     break
             except LimitReached:
                 levels[level] = Verdict.UNKNOWN
@@ -80,10 +73,11 @@ def strength(
     # A violated session guarantee is the best explanation why a history is not sequential.
     next_level = ORDERED if levels[SEQUENTIAL] is Verdict.VALID else ["", *violated][-1]
     if next_level in violated:
-        key = violated[next_level]
-        example = counterexample(key, parts[key], model, next_level, limits, problems[key])
+        key, suspects = violated[next_level]
+        example = counterexample(key, parts[key], model, next_level, limits, suspects)
         # The smallest part may lack a release that the weaker levels need. Then it proves nothing.
-        if example.kind != NO_LEGAL_ORDER or Verdict.VALID not in levels.values():
+        proves = example.kind != NO_LEGAL_ORDER or levels[WEAKER[-1]] is Verdict.INVALID
+        if example.operations and proves:
             found = example
     return Strength(levels, _sentence(levels, SEPARATELY if several else ""), found)
 
@@ -106,15 +100,14 @@ def judged_by(promise: str, result: R, parts: Parts, model: Model, limits: Limit
     budget = Budget(limits)
     for key, operations in parts.items():
         try:
-            if not satisfies(operations, model, promise, budget):
-                if len(violated) < IN_FULL:
-                    violated.append(counterexample(key, operations, model, promise, limits))
-                    continue
-                kind, where = violated[0].kind, in_key(cast("Value", key))
-                words = f"{kind[0].upper()}{kind[1:]}{where}."
-                violated.append(Anomaly(kind, words, key=cast("Value", key)))
+            suspects = violation(operations, model, promise, budget)
         except LimitReached as reached:
             limit = reached.words
+            continue
+        if suspects is not None and len(violated) < IN_FULL:
+            violated.append(counterexample(key, operations, model, promise, limits, suspects))
+        elif suspects is not None:
+            violated.append(only_named(violated[0].kind, key))
     separately = SEPARATELY if result.figures["keys"] != 1 else ""
     are = f"{'are' if promise in (ORDERED, SEQUENTIAL) else 'satisfy'} {name(promise)}{separately}"
     verdict, reason = Verdict.VALID, result.reason

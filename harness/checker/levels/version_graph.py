@@ -16,8 +16,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-import networkx as nx
-
+from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import SESSION, precedences, precedes
 from harness.checker.models.model import Kind
 from harness.checker.search.problem import Problem
@@ -32,8 +31,8 @@ REPLACED, REPLACED_TWICE, AT_FIRST, UNWRITTEN = (
     "unwritten",
 )
 
-STARTS = 200
-"""The search for a short cycle starts from at most this many edges."""
+REGISTER = frozenset({Kind.IDLE, Kind.READ, Kind.READ_OTHER, Kind.WRITE, Kind.CAS})
+"""The kinds of actions that a register has."""
 
 
 class Because(NamedTuple):
@@ -49,20 +48,30 @@ class Because(NamedTuple):
     why: str
 
 
-def version_graph(problem: Problem, level: str) -> nx.DiGraph[int] | None:
-    """A graph of the order that a level requires between the versions of a register.
+class VersionGraph(NamedTuple):
+    """The versions of a register, and the edges between them.
 
-    Each version is a node. Its number is the position of the write, :data:`INITIAL` for the initial
-    value, or a lower number for a value that was never written. The attribute ``places`` of a node
-    has the positions of its operations. The attribute ``because`` of an edge is the reason for the
-    order.
+    The number of a version is the position of its write, :data:`INITIAL` for the initial value, or
+    a lower number for a value that was never written.
+
+    Attributes:
+        places: the positions of the operations of each version.
+        after: for each version, the versions that must come after it, each with the reason.
+    """
+
+    places: dict[int, list[int]]
+    after: dict[int, dict[int, Because]]
+
+
+def version_graph(problem: Problem, level: str) -> VersionGraph | None:
+    """A graph of the order that a level requires between the versions of a register.
 
     Returns:
         None if a value was written twice, or if there are operations besides reads, writes and
             compare-and-set.
     """
     classes, kinds, at, to = problem.classes, problem.kinds, problem.at, problem.to
-    if not {*kinds} <= {Kind.IDLE, Kind.READ, Kind.READ_OTHER, Kind.WRITE, Kind.CAS}:
+    if not {*kinds} <= REGISTER:
         return None
     observes, changes = (Kind.READ, Kind.CAS), (Kind.WRITE, Kind.CAS)
     seen = {at[cls] for cls in classes if kinds[cls] in observes}
@@ -85,25 +94,28 @@ def version_graph(problem: Problem, level: str) -> nx.DiGraph[int] | None:
             included.add(source)
             places.append(source)
 
-    graph: nx.DiGraph[int] = nx.DiGraph()
-    graph.add_node(INITIAL, places=[])
+    graph = VersionGraph({INITIAL: []}, {INITIAL: {}})
     versions: dict[int, int] = {}
     successor: dict[int, int] = {}
 
-    def add(one: int, other: int, *because: int | str) -> None:
-        if not graph.has_edge(one, other):
-            graph.add_edge(one, other, because=Because(*because))  # type: ignore[arg-type]
+    def operations_of(node: int) -> list[int]:
+        graph.after.setdefault(node, {})
+        return graph.places.setdefault(node, [])
+
+    def add(one: int, other: int, first: int, then: int, why: str) -> None:
+        if other not in graph.after[one]:
+            graph.after[one][other] = Because(first, then, why)
 
     for place in sorted(places):
         cls = classes[place]
         if kinds[cls] == Kind.READ_OTHER:
             continue
         versions[place] = place if kinds[cls] in changes else version(at[cls])
-        graph.add_node(versions[place])
-        graph.nodes[versions[place]].setdefault("places", []).append(place)
+        operations_of(versions[place]).append(place)
         if kinds[cls] not in observes:
             continue
         source = version(at[cls])
+        operations_of(source)
         if source < INITIAL:
             add(source, source, place, place, UNWRITTEN)
         if kinds[cls] == Kind.CAS:
@@ -115,13 +127,13 @@ def version_graph(problem: Problem, level: str) -> nx.DiGraph[int] | None:
 
     # Node → the chain of versions that directly follow each other, and its place in this chain.
     chains: dict[int, tuple[list[int], int]] = {}
-    for head in graph:
+    for head in graph.after:
         if head < 0 or kinds[classes[head]] == Kind.WRITE:
             chain = [head]
             while chain[-1] in successor:
                 chain.append(successor[chain[-1]])
             chains.update((node, (chain, rank)) for rank, node in enumerate(chain))
-    for head in graph:  # a version without a chain is already part of a cycle
+    for head in graph.after:  # a version without a chain is already part of a cycle
         if chains.setdefault(head, ([head], 0))[1] == 0 and head > INITIAL:
             add(INITIAL, head, head, head, AT_FIRST)
             add(chains[INITIAL][0][-1], head, head, head, AT_FIRST)
@@ -129,11 +141,11 @@ def version_graph(problem: Problem, level: str) -> nx.DiGraph[int] | None:
         if kinds[classes[place]] == Kind.READ_OTHER:
             # A refused cas cannot be between two operations of the version that it expected.
             node = version(at[classes[place]])
-            same = graph.nodes[node].get("places", ()) if node in graph else ()
+            same = graph.places.get(node, ())
             if any(precedes(problem, level, it, place) for it in same):
-                for after in same:
-                    if precedes(problem, level, place, after):
-                        add(node, node, place, after, SESSION)
+                for later in same:
+                    if precedes(problem, level, place, later):
+                        add(node, node, place, later, SESSION)
     for first, then, scope in precedences(problem, level, sorted(versions)):
         one, other = versions[first], versions[then]
         if one == other:
@@ -148,17 +160,10 @@ def version_graph(problem: Problem, level: str) -> nx.DiGraph[int] | None:
     return graph
 
 
-def shortest_cycle(graph: nx.DiGraph[int]) -> list[Because]:
+def shortest_cycle(graph: VersionGraph) -> list[Because]:
     """The edges of the shortest cycle that was found. Empty if there is none."""
-    best: list[int] = []
-    for part in nx.strongly_connected_components(graph):
-        inner = graph.subgraph(part)
-        edges = sorted(inner.edges, key=lambda it: (it[0] != it[1], not inner.has_edge(*it[::-1])))
-        for one, other in edges[:STARTS]:
-            path = nx.shortest_path(inner, other, one)
-            if not best or len(path) < len(best):
-                best = path
-            if len(path) <= 2:
-                break
-    pairs = zip(best, [*best[1:], *best[:1]], strict=True)
-    return [graph.edges[pair]["because"] for pair in pairs]
+    after = graph.after
+    loops = ([one] for one in after if one in after[one])
+    twos = ([other, one] for one in after for other in after[one] if one in after[other])
+    best = next(loops, None) or next(twos, None) or short_cycle(after)
+    return [after[one][other] for one, other in zip(best, [*best[1:], *best[:1]], strict=True)]

@@ -5,21 +5,27 @@ The tests use handwritten histories, and a comparison with all possible orders.
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from dataclasses import replace
 
 import networkx as nx
 import pytest
 
-from harness.checker import check
+from harness.checker import check, parse_model
 from harness.checker.checks.registry import CHECKERS
+from harness.checker.levels import decide
+from harness.checker.levels.strength import strength
+from harness.checker.search.native import MISSING
 from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
-from harness.core.verdict import LEVELS, Verdict
-from tests.fuzz_levels import disagreement, random_case
+from harness.core.verdict import LEVELS, Anomaly, Verdict
+from tests.fuzz_levels import difference, disagreement, medium_case, random_case
 
 VALID, INVALID = Verdict.VALID, Verdict.INVALID
 ORDERED = "ordered-sequential"
+needs_core = pytest.mark.skipif(MISSING is not None, reason="needs the compiled core")
 
 
 def history_of(text: str) -> History:
@@ -180,6 +186,50 @@ def test_same_result_as_trying_all_orders() -> None:
     for number in range(50):
         operations, model, initial_states = random_case(f"unit/{number}", 6)
         assert disagreement(operations, model, initial_states) is None, number
+
+
+@needs_core
+def test_the_core_agrees_with_python() -> None:
+    for number in range(12):
+        assert difference(*medium_case(f"unit/{number}")) is None, number
+
+
+@needs_core
+@pytest.mark.parametrize(
+    ("end", "violated"),
+    [
+        ("1:w7 1:w8 2:r7", 0),
+        ("1:w7 1:w8 1:r7", 3),
+        ("1:w7 2:r7 2:x78 2:r7", 3),
+        ("1:r0", 4),  # nil has two sources, so only the search finds the violation
+    ],
+)
+def test_the_levels_of_a_long_register_with_few_values(end: str, violated: int) -> None:
+    rounds = "1:w1 2:r1 1:c12 2:x13 1:w2 " * (decide.MOST // 5 + 1)
+    operations = history_of(f"1:w0 {rounds} {end}").operations
+    model, other = parse_model("cas-register"), Anomaly("stale read", "")
+    found = strength({"k": operations}, model, other, Limits(), several=False)
+    assert Verdict.UNKNOWN not in found.levels.values()
+    assert [*found.levels.values()].count(INVALID) == violated
+    assert found.anomaly is not None
+    assert len(found.anomaly.operations) in ((2, 3, 4) if violated else (0,))
+
+
+@needs_core
+def test_only_the_search_for_the_promise_has_no_limit_of_steps(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(decide, "STEPS", 0)
+    found = check(history_of("1:w1 1:w2 1:w1 1:w2 1:r1"), "register", promise="sequential")
+    assert found.verdict is INVALID
+    assert found.strength is not None
+    assert found.strength.levels["sequential"] is Verdict.UNKNOWN
+
+
+def test_the_levels_are_decided_without_networkx() -> None:
+    """It takes longer to load than most checks take."""
+    code = "import sys, harness.checker.levels.strength; assert 'networkx' not in sys.modules"
+    subprocess.run([sys.executable, "-c", code], check=True, timeout=60)
 
 
 def test_after_an_unanswered_call_a_process_is_a_new_client() -> None:
