@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from harness.checker.models.model import Model
-from harness.checker.search.native import COMPILED
 from harness.checker.search.problem import Problem, to_problem
+from harness.core.columns import as_columns
+from harness.core.native import COMPILED
 from harness.core.operations import Operation
 
 if TYPE_CHECKING:
@@ -30,6 +31,9 @@ class Prepared(NamedTuple):
 
 def prepare(operations: Sequence[Operation], model: Model) -> Prepared:
     """Converts one object's history, for the compiled core if it is installed."""
+    columns = as_columns(operations) if model.builtin else None
+    if columns is not None and (found := COMPILED.Levels.of_register(columns.rows, model.builtin)):
+        return Prepared(columns.view(found[1]), found[0], None)
     problem = to_problem(operations, model)
     core = COMPILED and COMPILED.Levels(problem, [it.process for it in problem.operations])
     return Prepared(problem.operations, core, problem)

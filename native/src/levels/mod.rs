@@ -11,6 +11,8 @@ mod search;
 mod suspects;
 mod versions;
 
+use crate::history::rows::Rows;
+use crate::models::{Builtin, Model};
 use crate::problem::{Context, Problem};
 use history::History;
 use order::Index;
@@ -80,6 +82,18 @@ impl Levels {
             return Err(PyValueError::new_err("classes and processes have different lengths"));
         }
         Ok(Levels::new(problem, processes, Some(table)))
+    }
+
+    /// Converts the operations of a register. Also returns the operations of the problem. None if
+    /// Python has to convert them.
+    #[staticmethod]
+    fn of_register(rows: &Rows, builtin: Builtin) -> Option<(Levels, Rows)> {
+        let table = &rows.table;
+        let model = Model::new(builtin, table).filter(|it| it.knows(table, &rows.rows))?;
+        let posed =
+            model.is_register(table, &rows.rows).then(|| model.pose(table, &rows.rows))??;
+        let processes = posed.rows.iter().map(|row| table.process[*row as usize]).collect();
+        Some((Levels::new(posed.problem, processes, None), rows.with(posed.rows)))
     }
 
     /// Whether there are only reads, writes and compare-and-sets.

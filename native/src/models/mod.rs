@@ -124,14 +124,21 @@ impl Model {
         }
     }
 
+    /// Whether the state of an object is one value, which is only read and replaced.
+    pub fn is_register(&self, table: &Table, rows: &[u32]) -> bool {
+        match self.object {
+            Object::Counter | Object::List => false,
+            Object::KeyValue => rows.iter().all(|row| self.effect(table, *row) != Effect::Add),
+            _ => true,
+        }
+    }
+
     /// Converts the operations of one object. The model must know their functions.
     pub fn pose(&self, table: &Table, rows: &[u32]) -> Option<Posed> {
-        let adds = || rows.iter().any(|row| self.effect(table, *row) == Effect::Add);
         match self.object {
             Object::Counter => counters::pose(self, table, rows),
-            Object::List => sequences::pose(self, table, rows),
-            Object::KeyValue if adds() => sequences::pose(self, table, rows),
-            _ => registers::pose(self, table, rows),
+            _ if self.is_register(table, rows) => registers::pose(self, table, rows),
+            _ => sequences::pose(self, table, rows),
         }
     }
 }
