@@ -5,14 +5,22 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 # ``from __future__ import annotations`` would hide the module ``annotations``.
 
+from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
 from harness.core.run import RunRecord
-from harness.reports import annotations, html, junit
 from harness.reports.json_output import json_line
 from harness.reports.model import Report, build
 
 __all__ = ["annotations", "build", "html", "json_line", "junit", "write"]
+
+
+def __getattr__(name: str) -> ModuleType:
+    """Imports a view when it is first used, because their libraries load slowly."""
+    if name in ("annotations", "html", "junit"):
+        return import_module(f"{__name__}.{name}")
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def write(run: RunRecord | Report, folder: Path) -> Path:
@@ -21,6 +29,8 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     Raises:
         OSError: the folder cannot be written.
     """
+    from harness.reports import html, junit
+
     report = build(run)
     path = folder / "report.html"
     # The page's policy has hashes of its scripts, so line ends must not be converted.

@@ -16,6 +16,7 @@ import sys
 import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from harness.core.columns import Columns
 from harness.core.errors import HarnessError
@@ -84,7 +85,9 @@ def random_events(rng):
     timed, indexed, nodes = rng.random() < 0.7, rng.random() < 0.5, rng.random() < 0.3
     odd, sloppy, nemesis, wrong = chance(0.03), chance(0.04), chance(0.1), chance(0.2)
     extra, renames, fills = rng.choice([*[None] * 30, *FIELDS]), rng.random() < 0.7, chance(1)
-    events, pending, held = [], {}, {}
+    events: list[Any] = []
+    pending: dict[Any, Any] = {}
+    held: dict[Any, Any] = {}
 
     def value():
         return rng.choice(ODD if rng.random() < odd else pool)

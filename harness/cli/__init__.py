@@ -7,6 +7,7 @@ code is then 70.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -22,6 +23,7 @@ import click
 from harness import __version__
 from harness.cli.output import delivered
 from harness.core.errors import HarnessError
+from harness.core.gc_control import gc_disabled
 from harness.core.verdict import ExitCode
 
 SHORT_HELP = """\
@@ -69,9 +71,13 @@ class Command(click.Command):
 
     def make_context(self, *arguments: Any, **more: Any) -> click.Context:
         """Imports the real command and creates its context."""
-        command: click.Command = getattr(
-            import_module(f"harness.cli.{self.name}"), f"{self.name}_command"
-        )
+        name = f"harness.cli.{self.name}"
+        if name not in sys.modules:
+            # Modules are never garbage, so the collector need not visit them, now or at the exit.
+            with gc_disabled():
+                import_module(name)
+                gc.freeze()
+        command: click.Command = getattr(import_module(name), f"{self.name}_command")
         return command.make_context(*arguments, **more)
 
 

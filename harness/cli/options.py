@@ -9,9 +9,8 @@ from typing import Any, TypeVar
 
 import click
 
-from harness.core.errors import UsageError
+from harness.cli.option_types import checked
 from harness.core.plan import Option
-from harness.core.units import parse_size, parse_time
 from harness.runs.options import FIELDS, TYPES, option_of, parse, texts
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -47,29 +46,6 @@ class GroupedCommand(click.Command):
             with formatter.section(title):
                 found = [row for it in names if it in rows and (row := rows.pop(it))]
                 formatter.write_dl(found)
-
-
-def _checked(name: str, check: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Makes a parameter type for click from the function ``check``, which converts a value.
-
-    The help shows ``name`` as the type of the option.
-    """
-
-    def convert(value: Any) -> Any:
-        try:
-            return check(value)
-        except UsageError as error:
-            raise click.BadParameter(str(error)) from error
-
-    convert.__name__ = name
-    return convert
-
-
-SECONDS = _checked("seconds", lambda value: parse_time(str(value)))
-"""The type of options that are a time: ``60``, ``60s``, ``2m`` or ``500ms``."""
-
-SIZE = _checked("size", lambda value: parse_size(str(value)))
-"""The type of options that are a size in bytes: ``512M`` or ``2G``."""
 
 
 out_option = click.option(
@@ -161,4 +137,4 @@ def _kind(
         return {}
     shown = {"nodes": "nodes", tuple[int, ...]: "milliseconds", tuple[str, ...]: "names"}
     seconds = "seconds" if kind is float and option.least is None else "number"
-    return {"type": _checked(shown.get(name) or shown.get(kind) or seconds, check)}
+    return {"type": checked(shown.get(name) or shown.get(kind) or seconds, check)}

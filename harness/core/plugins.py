@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from functools import cache
-from importlib.metadata import EntryPoint, entry_points
+from typing import TYPE_CHECKING, cast
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoint, EntryPoints
 
 PLUGGED: dict[str, dict[str, type]] = {
     kind: {} for kind in ("targets", "workloads", "nemeses", "runtimes", "checkers")
@@ -11,11 +14,15 @@ PLUGGED: dict[str, dict[str, type]] = {
 """Classes from files of the user: kind → name → class."""
 
 
-_installed = cache(entry_points)
-"""Returns the entry points of all installed packages.
+@cache
+def _installed() -> EntryPoints:
+    """The entry points of all installed packages.
 
-They are read only once, because reading all metadata takes as long as a short simulated run.
-"""
+    They are read only once, because reading all metadata takes as long as a short simulated run.
+    """
+    from importlib.metadata import entry_points
+
+    return cast("EntryPoints", entry_points())
 
 
 def declared(kind: str) -> dict[str, EntryPoint]:

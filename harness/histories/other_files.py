@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import re
-import zipfile
 
 _SAVE = "Save the table as CSV"
 _UNPACK = "Unpack it, and pass history.edn or another history"
@@ -42,6 +41,8 @@ def describe_binary(raw: bytes) -> str | None:
 
 
 def _describe_zip(raw: bytes) -> str:
+    import zipfile  # It loads slowly.
+
     try:
         names = zipfile.ZipFile(io.BytesIO(raw)).namelist()
     except zipfile.BadZipFile:

@@ -10,17 +10,11 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from harness.checker.checks.registry import CHECKERS, LinearizabilityCheck, checks_for_promise
-from harness.checker.models.registry import parse_model
+from harness.core.checking import Limits
 from harness.core.errors import OutOfTime, UsageError
-from harness.core.protocols import Limits
-from harness.core.verdict import LINEARIZABLE
-from harness.runs import plugins
+from harness.histories.formats import read_history
 from harness.runs.judge_history import judge_history
-from harness.runs.prepare import with_plugins
-from harness.runs.run_checks import Choices, Judged, run_timed
-from harness.runs.verdict import ending_again
-from harness.store import is_run_folder, load_evidence, load_meta, load_run, read_history
+from harness.runs.run_checks import Choices, Judged
 
 
 def judge(path: Path, choices: Choices) -> Judged:
@@ -36,8 +30,15 @@ def judge(path: Path, choices: Choices) -> Judged:
     """
     choices = replace(choices, limits=choices.limits.from_now())
     try:
-        if is_run_folder(path):
-            return _judge_run(path, choices)
+        if path.is_dir():
+            # A file needs none of these modules, which load slowly.
+            from harness.runs.judge_run import judge_run
+            from harness.store import is_run_folder, load_run
+
+            if is_run_folder(path):
+                with _in_time(path, choices.limits):
+                    record = load_run(path)
+                return judge_run(path, record, choices)
         with _in_time(path, choices.limits):
             recorded = read_history(path, choices.format)
         return judge_history(path, recorded, choices)
@@ -70,37 +71,3 @@ def _in_time(path: Path, limits: Limits) -> Iterator[None]:
     finally:
         signal.signal(signal.SIGALRM, before)
         signal.setitimer(signal.ITIMER_REAL, others_s)
-
-
-def _judge_run(path: Path, choices: Choices) -> Judged:
-    with _in_time(path, choices.limits):
-        record = load_run(path)
-    lacking: UsageError | None = None
-    try:
-        if record.plan is not None:
-            with_plugins(record.plan.spec)
-    except UsageError as error:  # matters only if one of its checks is needed
-        lacking = error
-    evidence = load_evidence(path, record)
-    if choices.model is not None:
-        parse_model(choices.model)
-        evidence = replace(evidence, model=choices.model)
-        # The live check used another model.
-        record = replace(record, noticed=None)
-    names = load_meta(path).checkers or (LINEARIZABLE,)
-    try:
-        if choices.promise is not None:
-            names = checks_for_promise(choices.promise, names)
-            record = replace(record, noticed=None)
-        checkers = [
-            replace(it, engine=choices.engine) if isinstance(it, LinearizabilityCheck) else it
-            for it in map(plugins.checker, names)
-        ]
-    except UsageError as error:
-        raise UsageError(f"{path}: {lacking or error}") from error
-    results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
-    # Checks of the live cluster, such as liveness, cannot be repeated.
-    judged = {result.checker for result in results} | set(CHECKERS)
-    results += tuple(result for result in record.results if result.checker not in judged)
-    record = replace(record, results=results, ending=ending_again(record, results))
-    return Judged(path, record, evidence.model, None, check_ms, explain_ms)

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.duplicates import DuplicateCheck, has_repeated_elements
 from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS, explaining
 from harness.checker.checks.locks import LeaseCheck, LockCheck
-from harness.checker.checks.registry import LinearizabilityCheck
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sums import SumCheck, comparable
 from harness.checker.checks.unique_ids import UniqueIdsCheck
@@ -17,21 +17,21 @@ from harness.checker.checks.versions import UNCLEAR, VersionCheck
 from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
+from harness.core.checking import Checker, Evidence
 from harness.core.columns import distinct, of_form, samples
 from harness.core.errors import UsageError
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
-from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending, RunRecord
 from harness.core.text_numbers import with_equal_numbers, with_numbers
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
 from harness.histories.doubts import Doubt
+from harness.histories.formats import Recorded
 from harness.histories.function_names import with_known_functions
 from harness.histories.spellings import with_plain_results
 from harness.runs.run_checks import Choices, Judged, run_timed
 from harness.runs.verdict import ending_of_history
-from harness.store import Recorded
 
 
 def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:

@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from harness.checker.checks.registry import LinearizabilityCheck
+from harness.checker.checks.consistency import LinearizabilityCheck
+from harness.core.checking import Checker, Evidence, Limits
 from harness.core.errors import UsageError
-from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import CheckResult, Verdict, worst
 

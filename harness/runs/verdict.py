@@ -6,14 +6,13 @@ commands that make many runs.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.checks.results import counted
 from harness.checker.explain.headline import headline
-from harness.core.campaign import RunSummary, Suite
 from harness.core.columns import samples
 from harness.core.errors import HarnessError
 from harness.core.faults import FaultRecord
@@ -22,6 +21,9 @@ from harness.core.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import LINEARIZABLE, CheckResult, ExitCode, Verdict, worst, worst_exit
 from harness.runs.adequacy import adequacy, no_read_answered, nothing_compared, nothing_succeeded
+
+if TYPE_CHECKING:
+    from harness.core.campaign import RunSummary, Suite
 
 # -- one run ------------------------------------------------------------------------------------
 
@@ -86,8 +88,10 @@ _FAILED_TO_RUN = (RunOutcome.COULD_NOT_RUN, RunOutcome.WRONG_USAGE, RunOutcome.H
 
 
 def _ended_early(trouble: BaseException, found: Adequacy) -> Ending:
+    from asyncio import CancelledError  # Checking a file does not need asyncio, which loads slowly.
+
     match trouble:
-        case KeyboardInterrupt() | asyncio.CancelledError():
+        case KeyboardInterrupt() | CancelledError():
             operations = counted(found.figures["operations"], "operation")
             words = f"Interrupted after {operations}, without a violation so far."
             return Ending.of(RunOutcome.INTERRUPTED, words, found)

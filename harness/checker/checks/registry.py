@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 
 from harness.checker.checks.appends import AppendCheck
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.checker.checks.banks import BankCheck
+from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.echoes import EchoCheck
-from harness.checker.checks.final_state import with_losses
-from harness.checker.checks.linearizability import check, explaining, lost_or_wrong
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.queues import QueueCheck
 from harness.checker.checks.results import listed
@@ -20,52 +19,10 @@ from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.checker.invariants.checks import INVARIANTS
+from harness.core.checking import Checker, Evidence, Limits
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import History
-from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.verdict import LEVELS, LINEARIZABLE, CheckResult, Verdict
-
-
-@dataclass(frozen=True, slots=True)
-class LinearizabilityCheck:
-    """Checks whether a history satisfies a consistency level, with the model of the workload.
-
-    ``name`` is the level. ``engine`` selects the search.
-    """
-
-    name: str = LINEARIZABLE
-    engine: str = "auto"
-
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
-        """Runs the check. The verdict is unknown for a history without operations.
-
-        If there are operations but none succeeded, the verdict of this check is VALID, but the run
-        as a whole is reported as inconclusive.
-
-        Raises:
-            UsageError: the model is unknown or does not have one of the operations.
-        """
-        if evidence.model is None:
-            return CheckResult(self.name, Verdict.UNKNOWN, "no model was named")
-        if not evidence.history.operations:
-            words = "nothing to check: the history has no operations"
-            return CheckResult(self.name, Verdict.UNKNOWN, words)
-        limits = limits.from_now()
-        proven = check(
-            evidence.history,
-            evidence.model,
-            limits=limits,
-            engine=self.engine,
-            promise=self.name,
-            always_levels=False,
-            orders=False,
-        )
-        # Without the witness, which is as long as the history and can be computed again.
-        result = CheckResult(**{it.name: getattr(proven, it.name) for it in fields(CheckResult)})
-        # Each key without a legal order may have a loss, even if its search reached a limit.
-        if len(proven.witness) != result.figures["keys"]:
-            result = with_losses(result, evidence, explaining(limits))
-        return replace(result, strength=None) if lost_or_wrong(result.anomalies) else result
+from harness.core.verdict import LEVELS, LINEARIZABLE, CheckResult
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from importlib.metadata import EntryPoint
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from harness.checker.models import registers, services, structures
 from harness.checker.models.initial_states import (
@@ -25,6 +24,9 @@ from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH
 from harness.core.plugins import declared
 from harness.core.values import Value, freeze
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoint
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from harness.checker.checks.appends import AppendCheck
+from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.elements import GrowOnlyCheck
 from harness.checker.checks.linearizability import check
-from harness.checker.checks.registry import LinearizabilityCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.models.model import Model
 from harness.checker.search import problem
