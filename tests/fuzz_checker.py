@@ -555,16 +555,16 @@ def wrong_method(history: History, model: Model, culprit: int | None) -> str | N
     Normally the core chooses the methods, and needs only a few of them for such small histories.
 
     ``culprit`` is the operation that cannot be linearized, or None if there is a legal order. The
-    search must stop at the return of this operation. Only the method ``refute`` may stop later, or
-    give no result.
+    search must stop at the return of this operation. Only the method ``refute`` may stop later.
+    Only ``antichain`` and ``walk`` must give a result.
     """
     if MISSING is not None:
         return None
     problem = to_problem(history.operations, model)
-    for method in ("antichain", "walk", "refute"):
+    for method in ("antichain", "walk", "refute", "zones"):
         found = native.search(problem, Budget(Limits()), method)
         if found.dead is None:
-            if found.order is None and method != "refute":
+            if found.order is None and method in ("antichain", "walk"):
                 return f"{method}: no answer"
             if found.order is not None and culprit is not None:
                 return f"{method}: an order although there is none"

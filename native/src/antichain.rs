@@ -52,13 +52,13 @@ fn beams<M: Mask>(
         let dead = beam.run()?;
         visited += beam.visited;
         let widest = beam.widest;
-        if dead.is_none() {
+        let Some(dead) = dead else {
             let steps = beam.steps.unroll(beam.configs.any_last_step());
-            let order = Some(witness::linearization(problem, context, &steps, &layout.ends)?);
-            return Ok(Some(Solved { order, dead, visited, widest }));
-        }
+            let order = witness::linearization(problem, context, &steps, &layout.ends)?;
+            return Ok(Some(Solved { widest, ..Solved::legal(order, visited) }));
+        };
         if !beam.truncated {
-            return Ok(Some(Solved { order: None, dead, visited, widest }));
+            return Ok(Some(Solved { widest, ..Solved::violation(dead, visited) }));
         }
     }
     Ok(None)

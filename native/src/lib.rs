@@ -15,6 +15,7 @@ mod refute;
 mod steps;
 mod wgl;
 mod witness;
+mod zones;
 
 use crate::methods::Method;
 use crate::problem::{Context, Kind, Problem, NONE};
@@ -64,8 +65,9 @@ type Solution = (Option<Vec<u32>>, Option<u32>, u64, usize);
 /// Searches for a legal order. Returns the fields of `harness.checker.search.problem.Solution`:
 /// (order, dead, visited, widest).
 ///
-/// `only` selects a single method: `antichain`, `walk` or `refute`. With `refute` both `order` and
-/// `dead` may be None. By default the methods that suit the problem are tried one after the other.
+/// `only` selects a single method: `antichain`, `walk`, `refute` or `zones`. Only the first two
+/// always decide. With the others, both `order` and `dead` may be None. By default the methods that
+/// suit the problem are tried one after the other.
 #[pyfunction]
 #[pyo3(signature = (problem, check_budget, only=None))]
 fn search(
@@ -81,6 +83,7 @@ fn search(
         Some("antichain") => vec![methods::ANTICHAIN],
         Some("walk") => vec![methods::WALK],
         Some("refute") => vec![Method::Refute(1)],
+        Some("zones") => vec![Method::Zones],
         Some(_) => return Err(PyValueError::new_err("unknown method")),
     };
     let mut context = Context::new(next, check_budget, problem.kinds.len());

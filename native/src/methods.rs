@@ -2,7 +2,7 @@
 
 use crate::antichain::{self, BEAMS};
 use crate::problem::{Context, Kind, Problem, Solved};
-use crate::{refute, wgl};
+use crate::{refute, wgl, zones};
 use pyo3::PyResult;
 
 /// A method to find a legal order, or a return that no legal order passes. Each may give up.
@@ -16,9 +16,12 @@ pub enum Method {
     /// The refutation. If it succeeds, other methods look for an earlier return that no order
     /// passes, among them a `Walk` with this number of steps.
     Refute(u64),
+    /// The monitor for registers. It gives up only if a value is written twice, or if there are
+    /// operations other than reads, writes and compare-and-set.
+    Zones,
 }
 
-use Method::{Beams, Refute, Walk};
+use Method::{Beams, Refute, Walk, Zones};
 
 /// The antichain search with all widths. It never gives up.
 pub const ANTICHAIN: Method = Beams(0, BEAMS.len());
@@ -39,7 +42,8 @@ const MANY_UNANSWERED_CAS: usize = 10;
 
 /// The methods to try for a problem, in this order.
 ///
-/// - A narrow beam is the fastest method if the model declares the kinds of its actions. It can
+/// - The monitor decides a register with unique values in a single pass.
+/// - A narrow beam is the fastest search if the model declares the kinds of its actions. It can
 ///   also prove that there is no order, which a depth-first search often cannot do in time.
 /// - A wider beam is as fast if few operations are open at the same time, even if many are
 ///   unanswered. It is too slow if a hundred are open.
@@ -50,6 +54,9 @@ const MANY_UNANSWERED_CAS: usize = 10;
 ///   of their actions do not limit the number of configurations.
 /// - The refutation quickly finds violations for which every beam would take too long.
 pub fn suitable(problem: &Problem) -> Vec<Method> {
+    if zones::writers(problem).is_some() {
+        return vec![Zones];
+    }
     let operations = problem.classes.len();
     if operations <= TINY {
         return vec![Walk(64), ANTICHAIN];
@@ -90,13 +97,14 @@ pub fn solve(
         let solved = match *method {
             Beams(first, last) => antichain::search(problem, &BEAMS[first..last], context)?,
             Walk(patience) => wgl::walk(problem, context, patience)?,
+            Zones => zones::decide(problem, context)?,
             Refute(patience) => {
                 let Some(dead) = refute::refuted(problem, context)? else { continue };
                 let methods = [Beams(0, 1), Walk(patience), Beams(1, 2)];
                 let before = solve(&problem.before(dead), context, &methods)?;
                 let visited = before.as_ref().map_or(0, |before| before.visited);
                 let earlier = before.and_then(|before| before.dead);
-                Some(Solved { order: None, dead: earlier.or(Some(dead)), visited, widest: 1 })
+                Some(Solved::violation(earlier.unwrap_or(dead), visited))
             }
         };
         if solved.is_some() {

@@ -89,8 +89,7 @@ impl Layout {
             *class = UnansweredClass { cls: class.cls, called: 0, word, shift, bits };
             shift += bits;
         }
-        let named = problem.at.iter().chain(&problem.to).filter(|state| **state != NONE);
-        let states = named.max().map_or(0, |state| *state as usize + 1);
+        let states = problem.states();
         let (ends, most_open) = problem.ends();
         let words = most_open.div_ceil(64).max(word + 1);
         Layout { ends, states, unanswered, unanswered_index, slots: most_open as u32, words }

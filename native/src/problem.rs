@@ -98,6 +98,12 @@ impl Problem {
         (ends, most)
     }
 
+    /// The initial state and all states that the classes refer to are smaller than this number.
+    pub fn states(&self) -> usize {
+        let named = self.at.iter().chain(&self.to).filter(|state| **state != NONE);
+        named.fold(self.initial, |most, state| most.max(*state)) as usize + 1
+    }
+
     /// The history before an event. Operations that return later become unanswered.
     pub fn before(&self, position: u32) -> Problem {
         let events = self.events[..position as usize].to_vec();
@@ -116,6 +122,16 @@ pub struct Solved {
     pub dead: Option<u32>,
     pub visited: u64,
     pub widest: usize,
+}
+
+impl Solved {
+    pub fn legal(order: Vec<u32>, visited: u64) -> Self {
+        Solved { order: Some(order), dead: None, visited, widest: 1 }
+    }
+
+    pub fn violation(dead: u32, visited: u64) -> Self {
+        Solved { order: None, dead: Some(dead), visited, widest: 1 }
+    }
 }
 
 /// The successors of a state: an entry of the transition table.

@@ -129,12 +129,7 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
         }
         blocked = blocked.max(place - 1);
         let Some(taken) = stack.pop() else {
-            return Ok(Some(Solved {
-                order: None,
-                dead: Some(blocked),
-                visited: steps,
-                widest: 1,
-            }));
+            return Ok(Some(Solved::violation(blocked, steps)));
         };
         let operation = problem.events[taken.place as usize - 1] >> 1;
         done ^= random(operation.into());
@@ -142,5 +137,5 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
         (place, choice, state) = (taken.place, taken.choice + 1, taken.state);
     }
     let order = stack.iter().map(|taken| problem.events[taken.place as usize - 1] >> 1).collect();
-    Ok(Some(Solved { order: Some(order), dead: None, visited: steps, widest: 1 }))
+    Ok(Some(Solved::legal(order, steps)))
 }

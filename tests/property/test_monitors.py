@@ -7,6 +7,7 @@ wrong results, which shows that the condition is necessary.
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import ModuleType
@@ -18,13 +19,15 @@ from hypothesis import strategies as st
 from harness.checker import parse_model, verify_witness
 from harness.checker.checks.linearizability import judge
 from harness.checker.models.model import Model
+from harness.checker.search import native
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.monitors import monitored, queues, registers, sets
-from harness.checker.search.problem import to_problem
+from harness.checker.search.problem import Problem, Solution, to_problem
 from harness.checker.search.wgl import wgl
 from harness.core.operations import History
 from harness.core.protocols import Limits
 from tests.fuzz_checker import SUBJECTS, UNIQUE, random_history
+from tests.toolchain import need_native
 
 
 def random_trial(seed: int, name: str, size: int = 16) -> History:
@@ -38,7 +41,11 @@ def random_trial(seed: int, name: str, size: int = 16) -> History:
     )
 
 
-def difference(history: History, model: Model) -> str | None:
+def difference(
+    history: History,
+    model: Model,
+    monitor: Callable[[Problem, Budget], Solution | None] = monitored,
+) -> str | None:
     """Returns what is wrong with a monitor's result, or None if the result is correct.
 
     Returns the text ``"none"`` if there is nothing to compare, because the monitor or the search
@@ -47,7 +54,7 @@ def difference(history: History, model: Model) -> str | None:
     if not history.operations:
         return "none"
     problem = to_problem(history.operations, model)
-    known = monitored(problem, Budget(Limits()))
+    known = monitor(problem, Budget(Limits()))
     if known is None:
         return "none"
     try:
@@ -91,6 +98,19 @@ def test_monitors_do_not_decide_if_a_value_is_written_twice(name: str) -> None:
         assert difference(history, model) in (None, "none")
         twice += difference(history, model) == "none"
     assert twice > 200
+
+
+def test_the_compiled_register_monitor_agrees_with_the_search() -> None:
+    need_native()
+
+    def compiled(problem: Problem, budget: Budget) -> Solution | None:
+        found = native.search(problem, budget, "zones")
+        return None if found.order is None and found.dead is None else found
+
+    model = parse_model(REGISTER)
+    answers = [difference(random_trial(seed, REGISTER), model, compiled) for seed in range(600)]
+    assert set(answers) <= {None, "none"}
+    assert answers.count(None) >= 540
 
 
 def test_the_set_monitor_decides_histories_with_repeated_elements() -> None:

@@ -25,8 +25,12 @@ def by_python(problem: Problem, budget: Budget) -> Solution:
 
 
 def by_native(problem: Problem, budget: Budget) -> Solution:
-    """Uses the object's monitor (a fast algorithm) if possible, otherwise the compiled search."""
-    return monitored(problem, budget) or native.search(problem, budget)
+    """Uses the model's monitor (a fast algorithm) if possible, otherwise the compiled core.
+
+    The core has its own monitor for registers.
+    """
+    known = monitored(problem, budget) if problem.table.model.monitor else None
+    return known or native.search(problem, budget)
 
 
 solve: Engine = by_python if MISSING else by_native

@@ -19,8 +19,8 @@ def search(problem: Problem, budget: Budget, only: str | None = None) -> Solutio
     Args:
         problem: the history of one object.
         budget: the limits for time and memory.
-        only: the only method to use (``antichain``, ``walk``, ``refute``), for tests that compare
-            them. By default the core tries the suitable methods one after the other.
+        only: the only method to use (see ``search`` in ``native/src/lib.rs``), for tests that
+            compare them. By default the core tries the suitable methods one after the other.
 
     Raises:
         LimitReached: the budget is used up.
