@@ -561,7 +561,7 @@ def wrong_method(history: History, model: Model, culprit: int | None) -> str | N
     if MISSING is not None:
         return None
     problem = to_problem(history.operations, model)
-    for method in ("antichain", "walk", "refute", "zones"):
+    for method in ("antichain", "walk", "refute", "windows", "zones"):
         found = native.search(problem, Budget(Limits()), method)
         if found.dead is None:
             if found.order is None and method in ("antichain", "walk"):

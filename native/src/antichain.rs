@@ -25,11 +25,12 @@ pub const BEAMS: [usize; 6] = [2, 64, 256, 1024, 8192, usize::MAX];
 const VISITS_PER_WIDTH: usize = 64;
 
 /// Searches for a legal order with beams of these widths, one after the other, until one succeeds.
+/// If none does, the inner error is the position of the latest return that a beam has reached.
 pub fn search(
     problem: &Problem,
     widths: &[usize],
     context: &mut Context,
-) -> PyResult<Option<Solved>> {
+) -> PyResult<Result<Solved, u32>> {
     let layout = Layout::of(problem);
     match layout.words {
         0 | 1 => beams::<[u64; 1]>(problem, &layout, 1, widths, context),
@@ -45,8 +46,8 @@ fn beams<M: Mask>(
     words: usize,
     widths: &[usize],
     context: &mut Context,
-) -> PyResult<Option<Solved>> {
-    let mut visited = 0;
+) -> PyResult<Result<Solved, u32>> {
+    let (mut visited, mut reached) = (0, 0);
     for &width in widths {
         let mut beam = Antichain::<M>::new(problem, layout, words, width, context)?;
         let dead = beam.run()?;
@@ -55,13 +56,14 @@ fn beams<M: Mask>(
         let Some(dead) = dead else {
             let steps = beam.steps.unroll(beam.configs.any_last_step());
             let order = witness::linearization(problem, context, &steps, &layout.ends)?;
-            return Ok(Some(Solved { widest, ..Solved::legal(order, visited) }));
+            return Ok(Ok(Solved { widest, ..Solved::legal(order, visited) }));
         };
         if !beam.truncated {
-            return Ok(Some(Solved { widest, ..Solved::violation(dead, visited) }));
+            return Ok(Ok(Solved { widest, ..Solved::violation(dead, visited) }));
         }
+        reached = reached.max(dead);
     }
-    Ok(None)
+    Ok(Err(reached))
 }
 
 /// A step that the search considers, with the configuration after it.

@@ -1,10 +1,13 @@
 //! `quorum_harness_native`: reads histories, and checks whether they are linearizable.
 
 mod antichain;
+mod excerpts;
+mod greedy;
 mod groups;
 mod history;
 mod judge;
 mod levels;
+mod local_proof;
 mod masks;
 mod methods;
 mod models;
@@ -14,6 +17,7 @@ mod read;
 mod refute;
 mod steps;
 mod wgl;
+mod windows;
 mod witness;
 mod zones;
 
@@ -65,9 +69,9 @@ type Solution = (Option<Vec<u32>>, Option<u32>, u64, usize);
 /// Searches for a legal order. Returns the fields of `harness.checker.search.problem.Solution`:
 /// (order, dead, visited, widest).
 ///
-/// `only` selects a single method: `antichain`, `walk`, `refute` or `zones`. Only the first two
-/// always decide. With the others, both `order` and `dead` may be None. By default the methods that
-/// suit the problem are tried one after the other.
+/// `only` selects a single method: `antichain`, `walk`, `refute`, `windows` or `zones`. Only the
+/// first two always decide. With the others, both `order` and `dead` may be None. By default the
+/// methods that suit the problem are tried one after the other.
 #[pyfunction]
 #[pyo3(signature = (problem, check_budget, only=None))]
 fn search(
@@ -83,6 +87,7 @@ fn search(
         Some("antichain") => vec![methods::ANTICHAIN],
         Some("walk") => vec![methods::WALK],
         Some("refute") => vec![Method::Refute(1)],
+        Some("windows") => vec![Method::Windows],
         Some("zones") => vec![Method::Zones],
         Some(_) => return Err(PyValueError::new_err("unknown method")),
     };

@@ -1,8 +1,9 @@
 //! Chooses the search methods for a problem, and tries one after the other until one succeeds.
 
 use crate::antichain::{self, BEAMS};
+use crate::excerpts::Excerpts;
 use crate::problem::{Context, Kind, Problem, Solved};
-use crate::{refute, wgl, zones};
+use crate::{local_proof, refute, wgl, windows, zones};
 use pyo3::PyResult;
 
 /// A method to find a legal order, or a return that no legal order passes. Each may give up.
@@ -19,9 +20,11 @@ pub enum Method {
     /// The monitor for registers. It gives up only if a value is written twice, or if there are
     /// operations other than reads, writes and compare-and-set.
     Zones,
+    /// The search of a long history in small windows. Only for registers.
+    Windows,
 }
 
-use Method::{Beams, Refute, Walk, Zones};
+use Method::{Beams, Refute, Walk, Windows, Zones};
 
 /// The antichain search with all widths. It never gives up.
 pub const ANTICHAIN: Method = Beams(0, BEAMS.len());
@@ -32,6 +35,10 @@ pub const WALK: Method = Walk(u64::MAX);
 const TINY: usize = 24;
 /// Up to this number of operations, every method is fast.
 const SHORT: usize = 256;
+/// From this number of operations on, windows are faster than a beam through the whole history.
+const LONG: usize = 4096;
+/// Up to this number of operations open at the same time, the search in windows is fast.
+const MAX_OPEN_IN_WINDOWS: usize = 48;
 /// Up to this number of classes, the object can hardly have more than two states.
 const FEW_CLASSES: usize = 4;
 /// Up to this number of operations open at the same time, wider beams are fast as well.
@@ -43,7 +50,9 @@ const MANY_UNANSWERED_CAS: usize = 10;
 /// The methods to try for a problem, in this order.
 ///
 /// - The monitor decides a register with unique values in a single pass.
-/// - A narrow beam is the fastest search if the model declares the kinds of its actions. It can
+/// - Windows are the fastest search for a long history of a register, and for a shorter one with
+///   unanswered compare-and-set operations. They need writes to prove a violation.
+/// - Otherwise a narrow beam is fastest if the model declares the kinds of its actions. It can
 ///   also prove that there is no order, which a depth-first search often cannot do in time.
 /// - A wider beam is as fast if few operations are open at the same time, even if many are
 ///   unanswered. It is too slow if a hundred are open.
@@ -73,18 +82,25 @@ pub fn suitable(problem: &Problem) -> Vec<Method> {
     let kinds = unanswered.map(|(cls, _)| problem.kinds[*cls as usize]);
     let (unanswered, unanswered_cas) =
         kinds.fold((0, 0), |(all, cas), kind| (all + 1, cas + usize::from(kind == Kind::Cas)));
+    let open = if short { 0 } else { problem.ends().1 };
+    let windows = (operations >= LONG || (!short && unanswered_cas > 0))
+        && open <= MAX_OPEN_IN_WINDOWS
+        && problem.kinds.contains(&Kind::Write);
+    let mut methods = Vec::from_iter(windows.then_some(Windows));
     if unanswered_cas >= MANY_UNANSWERED_CAS {
         let first = if problem.kinds.len() <= FEW_CLASSES { Beams(0, 1) } else { Walk(64) };
-        return vec![first, Walk(64), Refute(256), Walk(128), ANTICHAIN];
+        methods.extend([first, Walk(64), Refute(256), Walk(128), ANTICHAIN]);
+        return methods;
     }
     let walk = Walk(if unanswered_cas > 0 { 8 } else { 4 });
-    let easy = short || (problem.ends().1 <= FEW_OPEN && unanswered_cas == 0);
+    let easy = short || (open <= FEW_OPEN && unanswered_cas == 0);
     let (first, later) = match (easy, unanswered > 0) {
         (false, _) => (Beams(0, 1), Beams(1, 3)),
         (true, false) => (Beams(0, 2), Beams(2, 3)),
         (true, true) => (Beams(1, 2), Beams(2, 3)),
     };
-    vec![first, walk, Refute(32), later, Walk(32), ANTICHAIN]
+    methods.extend([first, walk, Refute(32), later, Walk(32), ANTICHAIN]);
+    methods
 }
 
 /// The result of the first method that succeeds. None if all give up.
@@ -95,9 +111,17 @@ pub fn solve(
 ) -> PyResult<Option<Solved>> {
     for method in methods {
         let solved = match *method {
-            Beams(first, last) => antichain::search(problem, &BEAMS[first..last], context)?,
+            Beams(first, last) => antichain::search(problem, &BEAMS[first..last], context)?.ok(),
+            Windows => windows::search(problem, context)?,
             Walk(patience) => wgl::walk(problem, context, patience)?,
-            Zones => zones::decide(problem, context)?,
+            Zones => match zones::decide(problem, context)? {
+                // A local proof also shows that the initial state does not matter.
+                Some(solved @ Solved { dead: Some(dead), .. }) if problem.classes.len() >= LONG => {
+                    local_proof::prove(&mut Excerpts::of(problem), dead, 64, 16, context)?
+                        .or(Some(solved))
+                }
+                solved => solved,
+            },
             Refute(patience) => {
                 let Some(dead) = refute::refuted(problem, context)? else { continue };
                 let methods = [Beams(0, 1), Walk(patience), Beams(1, 2)];

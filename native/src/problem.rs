@@ -98,6 +98,13 @@ impl Problem {
         (ends, most)
     }
 
+    /// Whether there are only reads, writes and compare-and-set, which need no transition table.
+    pub fn is_register(&self) -> bool {
+        use Kind::{Cas, Read, ReadOther, Write};
+        let kind = |cls: &u32| self.kinds[*cls as usize];
+        self.classes.iter().all(|cls| matches!(kind(cls), Read | ReadOther | Write | Cas))
+    }
+
     /// The initial state and all states that the classes refer to are smaller than this number.
     pub fn states(&self) -> usize {
         let named = self.at.iter().chain(&self.to).filter(|state| **state != NONE);
@@ -122,15 +129,17 @@ pub struct Solved {
     pub dead: Option<u32>,
     pub visited: u64,
     pub widest: usize,
+    /// Whether no order passes `dead` from any other initial state either. False if not known.
+    pub for_any_initial: bool,
 }
 
 impl Solved {
     pub fn legal(order: Vec<u32>, visited: u64) -> Self {
-        Solved { order: Some(order), dead: None, visited, widest: 1 }
+        Solved { order: Some(order), dead: None, visited, widest: 1, for_any_initial: false }
     }
 
     pub fn violation(dead: u32, visited: u64) -> Self {
-        Solved { order: None, dead: Some(dead), visited, widest: 1 }
+        Solved { order: None, dead: Some(dead), visited, widest: 1, for_any_initial: false }
     }
 }
 

@@ -38,11 +38,7 @@ const MAX_CONFIGS: usize = 20_000;
 /// The position of a return that no legal order passes, which need not be the first one. None if
 /// nothing is proven.
 pub fn refuted(problem: &Problem, context: &mut Context) -> PyResult<Option<u32>> {
-    let is_supported = |cls: &u32| {
-        use Kind::{Cas, Read, ReadOther, Write};
-        matches!(problem.kinds[*cls as usize], Read | ReadOther | Write | Cas)
-    };
-    if !problem.classes.iter().all(is_supported) {
+    if !problem.is_register() {
         return Ok(None);
     }
     let (_, slots) = problem.ends();
