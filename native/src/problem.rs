@@ -86,14 +86,11 @@ impl Problem {
         let mut ends = vec![NONE; self.classes.len()];
         let (mut open, mut most) = (0usize, 0);
         for (position, event) in self.events.iter().enumerate() {
-            let operation = (event >> 1) as usize;
-            if event & 1 != 0 {
-                ends[operation] = position as u32;
-                open -= 1;
-            } else {
-                open += usize::from(self.returned[operation]);
-                most = most.max(open);
-            }
+            // There is no branch, because the processor cannot predict which events are returns.
+            let (operation, is_return) = ((event >> 1) as usize, event & 1);
+            ends[operation] = position as u32 | is_return.wrapping_sub(1);
+            open = open + usize::from(self.returned[operation]) - 2 * is_return as usize;
+            most = most.max(open);
         }
         (ends, most)
     }

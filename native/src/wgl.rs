@@ -13,8 +13,10 @@ use rustc_hash::FxHashSet;
 const CHECK_EVERY: u64 = 64;
 
 /// The cache consists of this number of hash tables. Only one of them grows at a time, so the
-/// memory grows in small steps.
+/// memory grows in small steps. The number is a power of two.
 const CACHE_PARTS: usize = 64;
+/// A search that gives up within this number of steps has a single table, which is faster to fill.
+const FEW_STEPS: u64 = 1 << 16;
 
 /// The events as a doubly linked list. Event i is at place i + 1. Place 0 is the head and the end.
 struct Entries {
@@ -87,7 +89,9 @@ struct Taken {
 pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult<Option<Solved>> {
     context.check_if_due()?;
     let mut entries = Entries::new(problem);
-    let mut cache = vec![FxHashSet::default(); CACHE_PARTS];
+    let is_small = patience.saturating_mul(problem.events.len() as u64) <= FEW_STEPS;
+    let parts = if is_small { 1 } else { CACHE_PARTS };
+    let mut cache = vec![FxHashSet::default(); parts];
     let mut done = 0u128;
     let mut stack: Vec<Taken> = Vec::new();
     // The last event that blocked an order. If there is no legal order, it is the first event that
@@ -115,7 +119,7 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
             };
             let with = done ^ random(operation.into());
             let key = with ^ random(STATES + u64::from(after));
-            if !cache[key as usize % CACHE_PARTS].insert(key) {
+            if !cache[key as usize & (parts - 1)].insert(key) {
                 choice += 1;
                 continue;
             }

@@ -29,9 +29,9 @@ pub fn linearization(
     };
     let mut waiting: Option<Unanswered> = None;
     let mut done = vec![false; problem.classes.len()];
-    // The result, as (period, place in it, operation). Operations with the same period and place
-    // stay in the order in which they are added.
-    let mut order: Vec<(usize, Place, u32)> = Vec::with_capacity(problem.classes.len());
+    // The result, as (rank, operation). Operations of the same rank stay in the order in which they
+    // are added.
+    let mut order: Vec<(u32, u32)> = Vec::with_capacity(problem.classes.len());
     let mut writes: Vec<usize> = Vec::with_capacity(steps.len());
     for (number, step) in steps.iter().enumerate() {
         let operation = match u32::try_from(step.operation) {
@@ -46,14 +46,15 @@ pub fn linearization(
             writes.push(number + 1);
         }
         done[operation as usize] = true;
-        order.push((number + 1, Place::Step, operation));
+        order.push((Place::Step.rank(number + 1), operation));
     }
     // The first period and the first write that the current operation can use. Operations come in
     // the order of their calls, so neither ever decreases.
     let (mut first, mut next_write) = (0, 0);
     for (position, event) in problem.events.iter().enumerate() {
         let operation = (event >> 1) as usize;
-        if event & 1 != 0 || done[operation] || !problem.returned[operation] {
+        // `|` needs a single branch, which is faster than three that are hard to predict.
+        if (event & 1 != 0) | done[operation] | !problem.returned[operation] {
             continue;
         }
         let cls = problem.classes[operation];
@@ -70,7 +71,7 @@ pub fn linearization(
                 let overlaps = times.get(period).is_some_and(|time| *time <= ended);
                 assert!(overlaps, "steps explain all operations");
             }
-            order.push((period, Place::After, operation as u32));
+            order.push((Place::After.rank(period), operation as u32));
         } else {
             // Find a write during the operation, which overwrites its effect.
             while writes.get(next_write).is_some_and(|period| times[*period] <= called) {
@@ -78,19 +79,42 @@ pub fn linearization(
             }
             let period = writes.get(next_write).filter(|period| times[**period] <= ended);
             let period = *period.expect("steps explain all operations");
-            order.push((period, Place::Before, operation as u32));
+            order.push((Place::Before.rank(period), operation as u32));
         }
     }
-    order.sort_by_key(|(period, place, _)| (*period, *place));
-    Ok(order.into_iter().map(|(_, _, operation)| operation).collect())
+    Ok(sorted(&order, Place::After.rank(steps.len())))
+}
+
+/// The operations in the order of their ranks, by a stable counting sort.
+fn sorted(ranked: &[(u32, u32)], highest: u32) -> Vec<u32> {
+    let mut places = vec![0u32; highest as usize + 1];
+    for (rank, _) in ranked {
+        places[*rank as usize] += 1;
+    }
+    let mut total = 0;
+    for place in &mut places {
+        total += std::mem::replace(place, total);
+    }
+    let mut order = vec![0; ranked.len()];
+    for (rank, operation) in ranked {
+        order[places[*rank as usize] as usize] = *operation;
+        places[*rank as usize] += 1;
+    }
+    order
 }
 
 /// Where an operation is relative to the step with which its period begins.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Before,
     Step,
     After,
+}
+
+impl Place {
+    /// A number that sorts by period, and then by place.
+    fn rank(self, period: usize) -> u32 {
+        3 * period as u32 + self as u32
+    }
 }
 
 /// Class → its unanswered operations.
