@@ -6,7 +6,7 @@ use crate::history::rows::Rows;
 use crate::history::table::Table;
 use crate::methods;
 use crate::models::{Builtin, Model, Posed};
-use crate::problem::{python_budget, Budget, Context, CHECK_EVERY};
+use crate::problem::{python_budget, Budget, Context, Solved, CHECK_EVERY};
 use pyo3::exceptions::{PyIndexError, PyRuntimeError};
 use pyo3::prelude::*;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -62,9 +62,9 @@ fn one(table: &Table, model: &Model, rows: &[u32], budget: Budget) -> PyResult<O
             Err(rows[(event >> 1) as usize])
         }
     };
-    let (visited, widest) = (solved.visited, solved.widest);
+    let Solved { visited, widest, for_any_initial, .. } = solved;
     let search_ns = began.elapsed().as_nanos() as u64;
-    Ok(Some(Found { proof, for_any_initial: false, visited, widest, search_ns }))
+    Ok(Some(Found { proof, for_any_initial, visited, widest, search_ns }))
 }
 
 /// `harness.checker.search.witness.insert_by_time`.

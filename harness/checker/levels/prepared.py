@@ -31,7 +31,7 @@ class Prepared(NamedTuple):
 
 def prepare(operations: Sequence[Operation], model: Model) -> Prepared:
     """Converts one object's history, for the compiled core if it is installed."""
-    columns = as_columns(operations) if model.builtin else None
+    columns = as_columns(operations) if COMPILED and model.builtin else None
     if columns is not None and (found := COMPILED.Levels.of_register(columns.rows, model.builtin)):
         return Prepared(columns.view(found[1]), found[0], None)
     problem = to_problem(operations, model)
