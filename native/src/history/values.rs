@@ -96,11 +96,12 @@ impl Values {
     }
 
     /// The number of a value. None if there are too many values for 32 bits.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, data: Data) -> Option<Value> {
-        if let Some(value) = without_entry(data) {
-            return Some(value);
-        }
+        without_entry(data).or_else(|| self.with_entry(data))
+    }
+
+    fn with_entry(&mut self, data: Data) -> Option<Value> {
         let hash = hash(data);
         self.lookup(data, hash).or_else(|| self.insert(data, hash))
     }
@@ -164,7 +165,7 @@ impl Values {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, value: Value) -> Data<'_> {
         if value >= SMALL {
             return Data::Int((value - SMALL).into());

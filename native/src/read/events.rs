@@ -1,6 +1,7 @@
 //! Reads the events of a file: maps of EDN, objects of JSON, or lines of Jepsen's log.
 
-use super::scanner::{Number, Scanner};
+use super::names::Names;
+use super::scanner::{Number, Scanner, Word};
 use crate::history::values::{Data, Value, Values, NIL};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -19,7 +20,7 @@ pub enum Syntax {
 /// The fields of an event, as they are in the file.
 #[derive(Default)]
 pub struct Event {
-    /// A bit for the name of each field, by its place in `Events::names`.
+    /// A bit for the name of each field, by its place in `Names`.
     pub fields: u64,
     pub process: Value,
     pub kind: Value,
@@ -37,12 +38,6 @@ pub struct Event {
     pub unusual: Value,
 }
 
-/// The names of the fields of `Event`, in the order of their bits.
-const NAMES: [&str; 12] = [
-    "process", "type", "f", "key", "value", "result", "error", "node", "index", "of", "position",
-    "time",
-];
-
 /// What comes next in a file.
 enum Found {
     /// An event, with the offset of its text.
@@ -53,18 +48,26 @@ enum Found {
 pub struct Events {
     syntax: Syntax,
     pub values: Values,
-    /// The names of the fields that the events have, besides `NAMES`.
-    pub other_names: Vec<Vec<u8>>,
+    pub names: Names,
     /// The brackets around all events, if there are any.
     pub brackets: Option<(u8, u8)>,
     began: bool,
     items: Vec<Value>,
+    words: [Word; 256],
 }
 
 impl Events {
     pub fn new(syntax: Syntax) -> Self {
-        let (values, other_names, items) = (Values::new(), Vec::new(), Vec::new());
-        Events { syntax, values, other_names, brackets: None, began: false, items }
+        let (values, names, items) = (Values::new(), Names::new(), Vec::new());
+        Events {
+            syntax,
+            values,
+            names,
+            brackets: None,
+            began: false,
+            items,
+            words: [Word::default(); 256],
+        }
     }
 
     /// Passes each event of a Python file to `add`, with its text. Returns false as soon as the
@@ -107,12 +110,12 @@ impl Events {
         self.items.clear();
         let json = matches!(self.syntax, Syntax::Json);
         let (values, items) = (&mut self.values, &mut self.items);
-        let mut scanner = Scanner { text, at: *at, json, values, items };
+        let mut scanner = Scanner { text, at: *at, json, values, items, words: &mut self.words };
         let mut brackets = self.brackets;
         let found = match &self.syntax {
             Syntax::Log(head) => line(&mut scanner, head),
             _ => match before_event(&mut scanner, self.began, &mut brackets) {
-                Some(true) => map(&mut scanner, &mut self.other_names),
+                Some(true) => map(&mut scanner, &mut self.names),
                 Some(false) => Some(Found::End),
                 None => None,
             },
@@ -152,78 +155,51 @@ fn before_event(
 
 /// Reads a map of EDN, perhaps with a tag, or an object of JSON.
 #[inline]
-fn map(scanner: &mut Scanner, other_names: &mut Vec<Vec<u8>>) -> Option<Found> {
+fn map(scanner: &mut Scanner, names: &mut Names) -> Option<Found> {
     let begin = scanner.at;
     if !scanner.json && scanner.take(b'#') {
         scanner.peek().filter(u8::is_ascii_alphabetic)?;
         scanner.skip(|it| it.is_ascii_alphanumeric() || it == b'.');
     }
     scanner.take(b'{').then_some(())?;
-    let mut event = Event::default();
-    while scanner.blanks()? != b'}' {
-        let name = name(scanner, event.fields == 0)?;
+    let (mut event, mut last) = (Event::default(), None);
+    while let Some(bit) = names.next(scanner, last)? {
         scanner.blanks()?;
-        let bit = field(scanner, &mut event, name, other_names)?;
-        (bit < 64 && event.fields >> bit & 1 == 0).then(|| event.fields |= 1 << bit)?;
+        field(scanner, &mut event, bit)?;
+        (event.fields >> bit & 1 == 0).then(|| event.fields |= 1 << bit)?;
+        last = Some(bit);
     }
-    scanner.at += 1;
     // Python would look for other names of the function.
     (scanner.json || event.f != NIL).then_some(())?;
     finished(scanner, event, begin)
 }
 
-/// Reads the name of a field.
+/// Reads the value of a field. `bit` is the place of its name in `names::USUAL`.
 #[inline(always)]
-fn name<'a>(scanner: &mut Scanner<'a>, first: bool) -> Option<&'a [u8]> {
-    if !scanner.json {
-        return scanner.take(b':').then(|| scanner.token())?;
-    }
-    (first || scanner.take(b',')).then(|| scanner.blanks())??;
-    let name = scanner.take(b'"').then(|| scanner.skip(|it| it != b'"' && it != b'\\'))?;
-    scanner.take(b'"').then(|| scanner.blanks())??;
-    scanner.take(b':').then_some(name)
-}
-
-/// Reads the value of a field. Returns the bit of its name.
-#[inline(always)]
-fn field(
-    scanner: &mut Scanner,
-    event: &mut Event,
-    name: &[u8],
-    other_names: &mut Vec<Vec<u8>>,
-) -> Option<usize> {
-    let mut ignored = NIL;
-    let (bit, slot) = match name {
-        b"process" if scanner.peek()?.is_ascii_digit() => {
+fn field(scanner: &mut Scanner, event: &mut Event, bit: usize) -> Option<()> {
+    match bit {
+        0 if scanner.peek()?.is_ascii_digit() => {
             let number = whole_number(scanner)??;
             event.process = scanner.values.add(Data::Int(number))?;
-            return Some(0);
         }
-        b"process" => (0, &mut event.process),
-        b"type" => (1, &mut event.kind),
-        b"f" => (2, &mut event.f),
-        b"key" => (3, &mut event.key),
-        b"value" => (4, &mut event.value),
-        b"result" => (5, &mut event.result),
-        b"error" => (6, &mut event.error),
-        b"node" => (7, &mut event.node),
-        b"index" => return whole_number(scanner).map(|it| event.index = it).and(Some(8)),
-        b"of" => return whole_number(scanner).map(|it| event.of = it).and(Some(9)),
-        b"position" => return whole_number(scanner).map(|it| event.position = it).and(Some(10)),
-        b"time" => {
+        0 => event.process = value(scanner)?,
+        1 => event.kind = value(scanner)?,
+        2 => event.f = value(scanner)?,
+        3 => event.key = value(scanner)?,
+        4 => event.value = value(scanner)?,
+        5 => event.result = value(scanner)?,
+        6 => event.error = value(scanner)?,
+        7 => event.node = value(scanner)?,
+        8 => event.index = whole_number(scanner)?,
+        9 => event.of = whole_number(scanner)?,
+        10 => event.position = whole_number(scanner)?,
+        11 => {
             event.time = scanner.number();
-            return (event.time.is_some() || scanner.value(0)? == NIL).then_some(11);
+            (event.time.is_some() || scanner.value(0)? == NIL).then_some(())?;
         }
-        _ => {
-            let place = other_names.iter().position(|it| it == name).unwrap_or_else(|| {
-                other_names.push(name.to_vec());
-                other_names.len() - 1
-            });
-            (NAMES.len() + place, &mut ignored)
-        }
-    };
-    *slot = value(scanner)?;
-    Some(bit)
+        _ => drop(value(scanner)?),
+    }
+    Some(())
 }
 
 /// Reads a value. An unusual one also stays in `scanner.items`.
@@ -275,11 +251,4 @@ fn line(scanner: &mut Scanner, head: &[u8]) -> Option<Found> {
         event.error = (rest < end).then(|| scanner.unusual(rest))??;
     }
     finished(scanner, event, begin)
-}
-
-/// The names of the fields in a set of bits.
-pub fn names(fields: u64, other_names: &[Vec<u8>]) -> Vec<String> {
-    let others = other_names.iter().map(|it| String::from_utf8_lossy(it).into_owned());
-    let all = NAMES.into_iter().map(String::from).chain(others).take(64);
-    all.enumerate().filter(|(bit, _)| fields >> bit & 1 != 0).map(|(_, name)| name).collect()
 }

@@ -9,6 +9,7 @@
 
 mod events;
 mod forms;
+mod names;
 mod recording;
 mod rules;
 mod scanner;

@@ -1,6 +1,6 @@
 //! The events of a file, paired into operations, and the sample that Python reads.
 
-use super::events::{names, Event, Events, Syntax};
+use super::events::{Event, Events, Syntax};
 use super::forms::{sources, EventForm, OperationForm};
 use super::rules;
 use super::scanner::Number;
@@ -227,7 +227,7 @@ impl Recording {
         if !events.read(file, |event, text, values| pairing.add(event, text, values))? {
             return Ok(None);
         }
-        let Events { values, other_names, brackets, .. } = events;
+        let Events { values, names, brackets, .. } = events;
         for (_, open) in std::mem::take(&mut pairing.open) {
             if pairing.close(open, None, false, &values).is_none() {
                 return Ok(None);
@@ -250,7 +250,7 @@ impl Recording {
         Ok(Some(Recording {
             sample: PyBytes::new(py, &sample).unbind(),
             foreign_texts: String::from_utf8_lossy(&foreign_texts).into_owned(),
-            names: names(pairing.fields, &other_names),
+            names: names.of(pairing.fields),
             times,
             float_times,
             lacks_index,

@@ -22,6 +22,18 @@ pub struct Scanner<'a> {
     pub values: &'a mut Values,
     /// The items of the lists that are being read.
     pub items: &'a mut Vec<Value>,
+    /// Recent words, by their first four bytes.
+    pub words: &'a mut [Word; 256],
+}
+
+/// A short keyword or string with its value. Most events repeat a few of them.
+#[derive(Clone, Copy, Default)]
+pub struct Word {
+    /// The text is in the low bytes, which `mask` selects.
+    text: u128,
+    mask: u128,
+    length: usize,
+    value: Value,
 }
 
 /// Whether each byte ends a token.
@@ -39,6 +51,12 @@ impl<'a> Scanner<'a> {
     #[inline(always)]
     pub fn peek(&self) -> Option<u8> {
         self.text.get(self.at).copied()
+    }
+
+    /// The next 16 bytes, with the first one lowest. 0 near the end of the text.
+    #[inline(always)]
+    pub fn ahead(&self) -> u128 {
+        self.text[self.at..].first_chunk().map_or(0, |it| u128::from_le_bytes(*it))
     }
 
     /// Skips a byte if it is the next one.
@@ -79,8 +97,32 @@ impl<'a> Scanner<'a> {
     }
 
     /// A number as JSON writes it. For anything else, the position stays as it is.
-    #[inline]
+    #[inline(always)]
     pub fn number(&mut self) -> Option<Number> {
+        self.short_number().map(Number::Int).or_else(|| self.any_number())
+    }
+
+    /// Reads a natural number of up to 15 digits without a loop.
+    #[inline(always)]
+    fn short_number(&mut self) -> Option<i64> {
+        const ONES: u128 = u128::MAX / 255;
+        let digits = self.ahead() ^ (ONES * 0x30);
+        let others = (digits | digits.wrapping_add(ONES * 0x76)) & (ONES * 0x80);
+        let length = others.trailing_zeros() as usize / 8;
+        let ends = (1..16).contains(&length) && ENDS_TOKEN[self.text[self.at + length] as usize];
+        (ends && (length == 1 || digits as u8 != 0)).then_some(())?;
+        self.at += length;
+        // Neighbours are combined to numbers of two, four and eight digits.
+        let eight = |digits: u64| {
+            let two = (digits * 10 + (digits >> 8)) & 0x00FF_00FF_00FF_00FF;
+            let four = (two * 100 + (two >> 16)) & 0x0000_FFFF_0000_FFFF;
+            (four.wrapping_mul(10_000) + (four >> 32)) & 0xFFFF_FFFF
+        };
+        let digits = digits << (8 * (16 - length));
+        Some((eight(digits as u64) * 100_000_000 + eight((digits >> 64) as u64)) as i64)
+    }
+
+    fn any_number(&mut self) -> Option<Number> {
         let begin = self.at;
         let negative = self.take(b'-');
         let digits = self.skip(|it| it.is_ascii_digit());
@@ -110,8 +152,29 @@ impl<'a> Scanner<'a> {
     }
 
     /// The value that begins at the current position.
-    #[inline]
+    #[inline(always)]
     pub fn value(&mut self, depth: usize) -> Option<Value> {
+        if let Some(number) = self.short_number() {
+            return self.values.add(Data::Int(number));
+        }
+        let (begin, text) = (self.at, self.ahead());
+        let place = ((text as u32).wrapping_mul(0x9E37_79B9) >> 24) as usize;
+        let word = &self.words[place];
+        let is_word = word.mask != 0 && text & word.mask == word.text;
+        if is_word && ENDS_TOKEN[self.text[begin + word.length] as usize] {
+            self.at += word.length;
+            return Some(word.value);
+        }
+        let value = self.any_value(depth)?;
+        let length = self.at - begin;
+        if length < 16 && matches!(text as u8, b':' | b'"' | b'n') {
+            let mask = (1 << (8 * length)) - 1;
+            self.words[place] = Word { text: text & mask, mask, length, value };
+        }
+        Some(value)
+    }
+
+    fn any_value(&mut self, depth: usize) -> Option<Value> {
         let begin = self.at;
         let first = self.peek()?;
         if first == b'-' || first.is_ascii_digit() {
