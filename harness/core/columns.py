@@ -35,7 +35,8 @@ _FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
     "result": attrgetter("result"),
 }
 _FIRST_CHUNK = 64
-_LATEST = 2**63 - 1
+FOREVER = 2**63 - 1
+"""A time after all events."""
 
 
 class Columns(Compact):
@@ -152,8 +153,8 @@ def of_form(
 def between(
     operations: Sequence[Operation],
     time: Literal["start", "end"],
-    low: int = -_LATEST,
-    high: int = _LATEST,
+    low: int = -FOREVER,
+    high: int = FOREVER,
 ) -> Sequence[Operation]:
     """The operations that began or ended from ``low`` to ``high``, both included."""
     if isinstance(operations, Columns):
@@ -165,7 +166,7 @@ def called_within(
     operations: Sequence[Operation], spans: Iterable[tuple[int, int | None]]
 ) -> Sequence[Operation]:
     """The operations that began in one of some periods. The end of a period is not part of it."""
-    periods = [(since, _LATEST if until is None else until) for since, until in spans]
+    periods = [(since, FOREVER if until is None else until) for since, until in spans]
     if isinstance(operations, Columns):
         return operations.view(operations.rows.called_within(periods))
     return [it for it in operations if any(since <= it.start < until for since, until in periods)]

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from math import inf
+from itertools import zip_longest
 
 from harness.checker.checks.results import counted
+from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
 from harness.core.faults import FaultRecord
-from harness.core.operations import BLIND, READS, Operation, Outcome, is_answer
+from harness.core.operations import BLIND, READS, History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
 from harness.histories.statuses import Status, status_of
@@ -36,7 +37,7 @@ MAX_UNREAD_SHARE = 0.1
 MIN_WRITES = 10
 """With fewer successful writes the run is inconclusive."""
 
-_WORDS = {Outcome.OK: "ok", Outcome.FAIL: "failed", Outcome.INFO: "unknown"}
+_WORDS = ("ok", "failed", "unknown")
 
 
 def adequacy(record: RunRecord) -> Adequacy:
@@ -123,8 +124,8 @@ def _too_few_writes(record: RunRecord) -> str:
     Empty if there were enough. A script has only the calls that a violation needs, so one write is
     enough for it.
     """
-    writes = [it for it in record.history.operations if it.call.f not in READS]
-    succeeded = sum(it.outcome is Outcome.OK for it in writes)
+    writes = of_form(record.history.operations, lambda it: it.call.f not in READS)
+    succeeded, _, _ = History(writes).outcomes()
     if not writes:
         return "nothing was written, only read"
     if not succeeded:
@@ -210,12 +211,11 @@ def _fault_reasons(fault: FaultRecord) -> Iterator[str]:
             yield f"{who} ({fault.words}) was meant for the leader, {leader}, but hit another node"
 
 
-def _final(operations: Sequence[Operation]) -> list[Operation]:
+def _final(operations: Sequence[Operation]) -> Sequence[Operation]:
     """The final reads of keys with acknowledged changes. Other keys have nothing to lose."""
-    changed = {
-        it.call.key for it in operations if it.call.f not in READS and it.outcome is Outcome.OK
-    }
-    return [it for it in operations if it.final and it.call.key in changed]
+    done = of_form(operations, lambda it: it.call.f not in READS and it.outcome is Outcome.OK)
+    changed = {it.call.key for it in distinct(done, "key")}
+    return having(of_form(operations, lambda it: it.final), "key", changed)
 
 
 def _unread(operations: Sequence[Operation]) -> list[Operation]:
@@ -225,32 +225,42 @@ def _unread(operations: Sequence[Operation]) -> list[Operation]:
     return [it for it in final if it.call.key not in read]
 
 
+def _outcomes(operations: Sequence[Operation], prefix: str = "") -> dict[str, int]:
+    counts = zip(_WORDS, History(operations).outcomes(), strict=True)
+    return {prefix + word: count for word, count in counts}
+
+
+def _number_within(operations: Sequence[Operation], spans: Sequence[tuple[int, int | None]]) -> int:
+    """The number of operations that began and ended within one of the periods."""
+    count = latest = 0
+    ordered = sorted(spans, key=lambda it: it[0])
+    # Of the periods that had begun at the call of an operation, only the longest one matters.
+    for (since, until), following in zip_longest(ordered, (it[0] for it in ordered[1:])):
+        latest = max(latest, FOREVER if until is None else until)
+        called = called_within(operations, [(since, following)])
+        count += len(between(called, "end", high=latest - 1))
+    return count
+
+
 def _figures(record: RunRecord) -> dict[str, int]:
     operations, faults = record.history.operations, record.faults
-    figures = {"operations": len(operations), "ok": 0, "failed": 0, "unknown": 0}
-    for operation in operations:
-        figures[_WORDS[operation.outcome]] += 1
+    figures = {"operations": len(operations), **_outcomes(operations)}
+    figures["faults"] = len(faults)
+    figures["proven"] = sum(fault.took_effect.holds for fault in faults)
     # From ``healing_ns`` on, the servers may work again.
     spans = [
-        (fault, fault.began_ns, fault.healing_ns or fault.ended_ns or inf)
+        (fault, (fault.began_ns, fault.healing_ns or fault.ended_ns or None))
         for fault in faults
         if fault.began_ns is not None
     ]
-    figures["faults"] = len(faults)
-    figures["proven"] = sum(fault.took_effect.holds for fault in faults)
-    for fault, _, _ in spans:
-        figures.update({f"{fault.id}.{word}": 0 for word in _WORDS.values()})
-    last_heal = max((it.ended_ns for it, _, _ in spans if it.ended_ns is not None), default=inf)
-    figures.update(during_faults=0, ok_during=0, ok_after=0)
-    for operation in operations:
-        start, end = operation.start, operation.end
-        hit = [fault for fault, began, ended in spans if began <= start < ended]
-        for fault in hit:
-            figures[f"{fault.id}.{_WORDS[operation.outcome]}"] += 1
-        figures["during_faults"] += any(fault.took_effect.holds for fault in hit)
-        if operation.outcome is Outcome.OK and end is not None:
-            figures["ok_during"] += any(began <= start and end < ended for _, began, ended in spans)
-            figures["ok_after"] += start >= last_heal
+    for fault, span in spans:
+        figures |= _outcomes(called_within(operations, [span]), f"{fault.id}.")
+    proven = [span for fault, span in spans if fault.took_effect.holds]
+    figures["during_faults"] = len(called_within(operations, proven))
+    ok = of_form(operations, lambda it: it.outcome is Outcome.OK and it.end is not None)
+    figures["ok_during"] = _number_within(ok, [span for _, span in spans])
+    healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
+    figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
     figures["final_keys"] = len({it.call.key for it in _final(operations)})
     figures["unread_keys"] = len({it.call.key for it in _unread(operations)})
     return figures

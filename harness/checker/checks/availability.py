@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from harness.checker.checks.results import counted, result_of
 from harness.core import findings
 from harness.core.checking import Evidence, Limits
+from harness.core.columns import between, of_form
 from harness.core.faults import FaultRecord
-from harness.core.operations import MISMATCH, Operation, Outcome
+from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.reachability import reachable
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.verdict import Anomaly, CheckResult
@@ -59,11 +60,12 @@ class AvailabilityCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in linear time for each :class:`Window`."""
         bound = max(LEAST_NS, ELECTIONS * evidence.election_ms * MILLISECOND)
-        writes = [it for it in evidence.history.operations if it.call.f not in ("read", "snapshot")]
+        reads = ("read", "snapshot")
+        writes = of_form(evidence.history.operations, lambda it: it.call.f not in reads)
         found: list[Anomaly] = []
         longest = checked = 0
         # After the last write was called, no answer is due.
-        last = max((it.start for it in writes), default=0)
+        last = writes[-1].start if writes else 0
         for window in windows(evidence.faults, evidence.nodes, last):
             if window.until - window.since < bound:
                 continue
@@ -73,8 +75,8 @@ class AvailabilityCheck:
                 longest = max(longest, until - since)
                 if until - since <= bound:
                     continue
-                called = [it for it in writes if since <= it.start < until - bound // 2]
-                called = [it for it in called if it.node in window.healthy]
+                sent = between(writes, "start", since, until - bound // 2 - 1)
+                called = [it for it in sent if it.node in window.healthy]
                 if len(called) >= LEAST_CALLS:
                     found.append(_no_service(window, since, until, called))
         scope = f"{counted(checked, 'period')} of at least {show_ms(bound)} with a healthy majority"
@@ -99,8 +101,11 @@ def _anomaly(kind: str, sentence: str, first: Operation, at_ns: int) -> Anomaly:
 
 def _silent_nodes(writes: Sequence[Operation], window: Window, bound: int) -> Iterator[Anomaly]:
     """Finds healthy nodes that answered no write for longer than ``bound`` (nanoseconds)."""
+    during = between(writes, "start", window.since, window.until - 1)
+    if History(during).outcomes()[2] < LEAST_CALLS:
+        return
     for node in sorted(window.healthy):
-        own = [it for it in writes if it.node == node and window.since <= it.start < window.until]
+        own = [it for it in during if it.node == node]
         for answered, group in itertools.groupby(own, lambda it: it.outcome is not Outcome.INFO):
             called = list(group)
             lasted = called[-1].start - called[0].start
@@ -118,10 +123,8 @@ def _silences(writes: Sequence[Operation], window: Window) -> Iterator[tuple[int
     """The (start, end) of each part of a window in which no node answered a write."""
     answers = sorted(
         it.end
-        for it in writes
-        if it.end is not None
-        and (it.outcome is Outcome.OK or it.error == MISMATCH)
-        and window.since <= it.end < window.until
+        for it in between(writes, "end", window.since, window.until - 1)
+        if it.end is not None and (it.outcome is Outcome.OK or it.error == MISMATCH)
     )
     return itertools.pairwise([window.since, *answers, window.until])
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.core import findings
 from harness.core.checking import Evidence, Limits
+from harness.core.columns import Columns, by_key, of_form
 from harness.core.operations import CHANGES, Operation, Outcome
 from harness.core.verdict import Anomaly, CheckResult
 
@@ -32,12 +33,11 @@ class RevisionCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in O(n log n) for n operations."""
-        keys: dict[object, list[Operation]] = {}
-        for operation in evidence.history.operations:
-            if operation.outcome is not Outcome.FAIL:
-                keys.setdefault(operation.call.key, []).append(operation)
-        number = sum(it.position is not None for group in keys.values() for it in group)
-        found = (item for group in keys.values() for item in _contradictions(group))
+        possible = of_form(evidence.history.operations, lambda it: it.outcome is not Outcome.FAIL)
+        number = len(of_form(possible, lambda it: it.position is not None))
+        if isinstance(possible, Columns):
+            possible = possible.view(possible.rows.of_keys_with_odd_positions([*CHANGES]))
+        found = (it for group in by_key(possible).values() for it in _contradictions(group))
         scope = f"{counted(number, 'answer')} with a revision"
         return result_of(self.name, found, scope, None, {"positions": number})
 

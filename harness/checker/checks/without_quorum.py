@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from harness.checker.checks.results import anomaly, counted, result_of
 from harness.core import findings
 from harness.core.checking import Evidence, Limits
+from harness.core.columns import FOREVER, between, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.reachability import Isolation, isolations
 from harness.core.units import MILLISECOND, show_ms
@@ -36,25 +39,22 @@ class QuorumCheck:
         # Without ``healing_ns`` it is not known when the links began to work again.
         faults = [it for it in evidence.faults if it.kind != "partition" or it.healing_ns]
         periods = isolations(faults, evidence.nodes)
-        called = 0
-        found: list[Anomaly] = []
-        for operation in evidence.history.operations:
-            period = next((it for it in periods if _within(operation, it)), None)
-            if period is None:
-                continue
-            called += 1
-            if operation.outcome is Outcome.OK:
-                found.append(_anomaly(operation, period))
+        operations = evidence.history.operations
+        asked = {it.index: (it, period) for period in periods for it in _within(operations, period)}
+        in_order = sorted(asked.values(), key=lambda it: (it[0].start, it[0].index))
+        found = [_anomaly(it, period) for it, period in in_order if it.outcome is Outcome.OK]
+        called = len(asked)
         isolated = f"{counted(len(periods), 'node')} without a path to a majority"
         scope = f"{counted(called, 'operation')} at {isolated}"
         figures = {"cuts": len(periods), "asked": called}
         return result_of(self.name, iter(found), scope, None, figures)
 
 
-def _within(operation: Operation, period: Isolation) -> bool:
-    end = period.until if operation.end is None else operation.end
-    since = period.since + MARGIN_NS
-    return operation.node == period.node and since <= operation.start and end <= period.until
+def _within(operations: Sequence[Operation], period: Isolation) -> list[Operation]:
+    """The operations at the isolated node that began in a period, and did not end after it."""
+    during = between(operations, "start", period.since + MARGIN_NS, int(min(period.until, FOREVER)))
+    own = of_form(during, lambda it: it.node == period.node)
+    return [it for it in own if it.end is None or it.end <= period.until]
 
 
 def _anomaly(operation: Operation, period: Isolation) -> Anomaly:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import islice, pairwise
 from math import inf
 
 from harness.checker.models.model import Choice, Kind, Model, Refused, State, any_state
@@ -37,6 +37,8 @@ _LONG = 400
 In a longer period, an object can have too many values for a list that explains anything.
 """
 
+
+_OF_REGISTERS = {Kind.IDLE, Kind.READ, Kind.READ_OTHER, Kind.WRITE, Kind.CAS}
 
 _MOST = 5_000
 """The longest legal order is computed only for objects with at most this many operations."""
@@ -145,16 +147,21 @@ def _without(
     called, returned = whole.events.index(2 * place), whole.events.index(2 * place + 1) - 1
     events = [event for event in whole.events if event >> 1 != place][:returned]
     ended = {event >> 1 for event in events if event & 1}
-    kept = sorted(event >> 1 for event in events if not event & 1)
+    answered = [operation in ended for operation in range(len(whole.classes))]
+    return _in_order_of_call(replace(whole, events=events, returned=answered)), called, returned
+
+
+def _in_order_of_call(problem: Problem) -> Problem:
+    """Numbers the operations by their calls, and leaves out those without one."""
+    kept = [event >> 1 for event in problem.events if not event & 1]
     places = {operation: place for place, operation in enumerate(kept)}
-    rest = replace(
-        whole,
-        operations=[whole.operations[it] for it in kept],
-        classes=[whole.classes[it] for it in kept],
-        returned=[it in ended for it in kept],
-        events=[2 * places[event >> 1] + (event & 1) for event in events],
+    return replace(
+        problem,
+        operations=[problem.operations[it] for it in kept],
+        classes=[problem.classes[it] for it in kept],
+        returned=[problem.returned[it] for it in kept],
+        events=[2 * places[event >> 1] + (event & 1) for event in problem.events],
     )
-    return rest, called, returned
 
 
 def _reason(order: Sequence[Operation], culprit: Operation, model: Model) -> str | None:
@@ -198,10 +205,13 @@ class _States:
         budget: Budget,
     ) -> None:
         assert culprit.end is not None
-        self.model, self.end = model, culprit.end
+        self.model, self.culprit, self.end = model, culprit, culprit.end
         self.problem, self.called, self.returned = _without(operations, culprit, model)
         self.spans = self._spans(shown)
+        self.budget = budget
         self.searches: dict[int, Antichain] = {}
+        if not native.MISSING and {*self.problem.kinds} <= _OF_REGISTERS:
+            return  # The compiled core is fast enough to search from the beginning each time.
         past = Antichain(self.problem, budget)
         for position in sorted({self.called, *(span.first for span in self.spans)}):
             past.run(position)
@@ -258,6 +268,9 @@ class _States:
         events have a legal order that starts from it. If too many states meet the first condition,
         the second one is not checked.
         """
+        if not self.searches:
+            possible = (it for it in self._written(first, last) if self._allows(it, first, last))
+            return sorted(islice(possible, _FEW + 1))
         search, events = self.searches[first], self.problem.events
         walk = search.fork(self.problem)
         candidates = set(walk.possible())
@@ -267,18 +280,32 @@ class _States:
                 candidates |= walk.possible()
             if len(candidates) > 4 * _FEW:
                 return sorted(candidates)
-        return [state for state in sorted(candidates) if self._allows(search, state, last)]
+        return [state for state in sorted(candidates) if self._allows(state, first, last)]
 
-    def _allows(self, search: Antichain, state: int, last: int) -> bool:
-        """Whether the object can be in ``state`` between the position of ``search`` and ``last``.
+    def _written(self, first: int, last: int) -> list[int]:
+        """The states that a register may have between two positions, the latest ones first.
+
+        They were written by then, and not certainly replaced before.
+        """
+        problem = self.problem
+        calls, ends = problem.intervals()
+        changes = [it for it, cls in enumerate(problem.classes) if problem.to[cls] >= 0]
+        since = max((calls[it] for it in changes if ends[it] < first), default=-1)
+        recent = (it for it in reversed(changes) if calls[it] < last and ends[it] > since)
+        states = [problem.to[problem.classes[it]] for it in recent]
+        return [*dict.fromkeys([*states, *([problem.initial] if since < 0 else [])])]
+
+    def _allows(self, state: int, first: int, last: int) -> bool:
+        """Whether the object can be in ``state`` between two positions in the events.
 
         This is so if the history still has a legal order after a read of ``state`` is added there.
         """
-        problem, first = self.problem, search.position
+        problem = self.problem
         operation, cls = len(problem.classes), len(problem.kinds)
         events = problem.events
         asked = replace(
             problem,
+            operations=[*problem.operations, self.culprit],
             classes=[*problem.classes, cls],
             returned=[*problem.returned, True],
             kinds=[*problem.kinds, int(Kind.READ)],
@@ -292,7 +319,12 @@ class _States:
                 *events[last:],
             ],
         )
-        return search.fork(asked).run() is None
+        if self.searches:
+            return self.searches[first].fork(asked).run() is None
+        self.budget.check()
+        return (
+            native.search(_in_order_of_call(replace(asked, mute=-1)), self.budget).order is not None
+        )
 
 
 def _merged(segments: Iterable[LaneSegment]) -> tuple[LaneSegment, ...]:

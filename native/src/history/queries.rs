@@ -90,3 +90,27 @@ pub fn delays(table: &Table, reads: &[u32], writes: &[u32]) -> Vec<(i64, i64)> {
     };
     reads.iter().filter_map(stale).collect()
 }
+
+/// Whether `harness.checker.checks.revisions` certainly finds nothing in the rows of one key.
+pub fn has_plain_positions(table: &Table, rows: &[u32], changes: &[String]) -> bool {
+    let position = |row: &u32| table.position.get(*row as usize).copied().unwrap_or(NEVER);
+    let known = || rows.iter().copied().filter(|row| position(row) != NEVER);
+    let f = |row: &u32| &table.common(*row).f;
+    let mut done: Vec<u32> = known().filter(|row| changes.contains(f(row))).collect();
+    done.sort_unstable_by_key(position);
+    // Value → the highest position of its writes.
+    let written: FxHashMap<Value, i64> =
+        done.iter().map(|row| (compared(table.value[*row as usize]), position(row))).collect();
+    let is_late_enough = |row: u32| {
+        let highest = written.get(&compared(table.result[row as usize]));
+        changes.contains(f(&row)) || highest.is_none_or(|it| *it <= position(&row))
+    };
+    let mut latest_call = NEVER;
+    let keeps_time = |row: &u32| {
+        latest_call = latest_call.max(table.start[*row as usize]);
+        latest_call <= table.end[*row as usize]
+    };
+    done.windows(2).all(|it| position(&it[0]) < position(&it[1]))
+        && done.iter().all(keeps_time)
+        && known().all(is_late_enough)
+}

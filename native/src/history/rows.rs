@@ -26,7 +26,15 @@ impl Rows {
     }
 
     fn filtered(&self, mut wanted: impl FnMut(usize) -> bool) -> Rows {
-        self.with(self.rows.iter().copied().filter(|row| wanted(*row as usize)).collect())
+        // There is no branch, because the processor could not predict it.
+        let (mut rows, mut count) = (vec![0; self.rows.len()], 0);
+        for row in self.rows.iter() {
+            rows[count] = *row;
+            count += usize::from(wanted(*row as usize));
+        }
+        rows.truncate(count);
+        rows.shrink_to_fit();
+        self.with(rows)
     }
 
     fn numbers_of(&self, column: &str) -> PyResult<&[i64]> {
@@ -153,6 +161,9 @@ impl Rows {
             };
         }
         let value = self.values_of(column)?;
+        if numbers.is_empty() {
+            return Ok(Some(if others { self.clone() } else { self.with(Vec::new()) }));
+        }
         Ok(Some(self.filtered(|row| numbers.contains(&value(row)) != others)))
     }
 
@@ -189,6 +200,15 @@ impl Rows {
     fn with_renumbered_clients(&self) -> Option<Rows> {
         let table = Arc::new(queries::with_renumbered_clients(&self.table, &self.rows)?);
         Some(Rows { table, rows: self.rows.clone() })
+    }
+
+    /// The rows of the keys whose positions may be wrong. `changes` are names of functions.
+    fn of_keys_with_odd_positions(&self, changes: Vec<String>) -> Rows {
+        let parts = queries::by_key(&self.table, &self.rows).into_iter();
+        let odd = parts.filter(|it| !queries::has_plain_positions(&self.table, it, &changes));
+        let mut rows: Vec<u32> = odd.flatten().collect();
+        rows.sort_unstable();
+        self.with(rows)
     }
 
     /// The same rows in another version of the table.
