@@ -7,6 +7,7 @@ the culprit on, and the sources of the values that these operations have read.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
@@ -121,20 +122,23 @@ def _still_open(
     """Those of the unanswered changes ``old`` that may take effect after ``cut``, and matter.
 
     The second item says whether it is certain that they can. If the value of one was read before,
-    it has taken effect, unless another call wrote the same value.
+    it has taken effect, unless another call wrote the same value. A cas can show in several ways
+    that it has.
     """
     if not old:
         return [], True
-    values = {written(it) for it in old}
+    values = Counter(map(written, old))
     reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
-    earlier = having(between(reads, "end", high=cut), "result", values)
+    earlier = having(between(reads, "start", high=cut), "result", values)
     seen = {it.result for it in distinct(earlier, "result")}
     repeated = {written(it) for it in distinct(having(done, "written", seen), "written")}
-    open_ = [it for it in old if written(it) not in seen - repeated]
-    useful = [it for it in open_ if written(it) in needed][-NEAR:]
-    others = [it for it in open_ if written(it) not in needed]
+    repeated |= {it for it in seen if values[it] > 1}
+    useful = [it for it in old if written(it) in needed][-NEAR:]
+    unwanted = needed | (seen - repeated)
+    others = [it for it in old if written(it) not in unwanted]
     writes = [it for it in others if it.call.f != "cas"][-_FEW:]
-    return [*useful, *writes, *others[-_FEW:]], not repeated
+    sure = not repeated and all(it.call.f != "cas" for it in samples(operations))
+    return [*useful, *writes, *others[-_FEW:]], sure
 
 
 def _sources(

@@ -1,0 +1,115 @@
+"""The compiled reader must read plain files, and give what the reader in Python gives."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import random
+import tarfile
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from harness.histories.compiled_reader import read_plain
+from harness.histories.formats import read_in_python
+from tests.fuzz_reader import compare, random_file
+from tests.toolchain import need_native
+
+need_native()
+
+TESTS = Path(__file__).parents[2]
+
+EDN = """\
+{:index 0, :time 10, :type :invoke, :process 0, :f :cas, :value [7 [nil "é\\n"]]}
+{:index 1, :time 11, :type :info, :process :nemesis, :f :start, :value {"n1" #{"n2"}}}
+#jepsen.history.Op{:index 2, :time 12, :type :invoke, :process 1, :f :read, :value [7 nil]}
+{:index 3, :time 12, :type :info, :process 0, :f :cas, :error [:timeout {:ms 5}], :node "n1"}
+{:index 4, :time 14, :type :ok, :process 1, :f :read, :value [7 -1.5]} ; a comment
+{:index 5, :time 15, :type :invoke, :process 0, :f :write, :value [8 123456789012345678]}
+"""
+JSON = """\
+{"process": "a", "type": "invoke", "f": "put", "key": "x", "value": "1", "time": 1700000000.25}
+{"process": "b", "type": "invoke", "f": "get", "key": "x", "time": 1700000000.25}
+{"process": "a", "type": "ok", "f": "put", "value": "OK", "time": 1700000001, "latency_ms": 3.5}
+{"process": "b", "type": "ok", "result": "1", "time": 1700000001.5}
+"""
+LOG = """\
+INFO  jepsen.util - 0\t:invoke\t:cas\t[1 2]
+INFO  jepsen.util - 1   :invoke :read   nil
+INFO  jepsen.util - 0\t:info\t:cas\t:timed-out
+INFO  jepsen.util - 1\t:fail\t:read\tnil\tno leader
+"""
+SET = """\
+[{:type :invoke :process 0 :f :add :value 9} {:type :ok :process 0 :f :add :value 9}
+ {:type :invoke :process 0 :f :read} {:type :ok :process 0 :f :read :value #{9 10 1 100}}]
+"""
+
+
+@pytest.mark.parametrize("text", [EDN, JSON, LOG, SET], ids=["edn", "json", "log", "set"])
+@pytest.mark.parametrize(
+    "saved",
+    [bytes, gzip.compress, lambda it: b"\xef\xbb\xbf" + it.replace(b"\n", b"\r\n")],
+    ids=["plain", "gzip", "windows"],
+)
+def test_the_core_reads_usual_files(tmp_path, text, saved):
+    (path := tmp_path / "history").write_bytes(saved(text.encode()))
+    assert compare(path)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        EDN.replace(":node", ":version"),
+        EDN.replace(":node", ":ttl"),
+        EDN.replace("-1.5", "[1 2]"),
+        EDN.replace("-1.5", '"e\u0301\\n"'),
+        EDN[:-9],
+        JSON.replace("latency_ms", "bucket"),
+        JSON.replace('"b"', "0"),
+    ],
+    ids=["versions", "expiry", "pairs", "accents", "cut off", "other field", "names and numbers"],
+)
+def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
+    (path := tmp_path / "history").write_text(text)
+    assert not compare(path)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_random_files(tmp_path, seed):
+    rng, path = random.Random(seed), tmp_path / "history"
+    compiled = 0
+    for number in range(100):
+        path.write_bytes(random_file(rng))
+        compiled += compare(path, verdicts=number < 20)
+    assert compiled > 20
+
+
+def test_histories_of_runs(tmp_path):
+    with tarfile.open(TESTS / "stored" / "1b79867.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    paths = sorted(tmp_path.rglob("history.jsonl"))
+    assert sum(compare(it, verdicts=False) for it in paths) > len(paths) / 2
+
+
+class Trickle(io.BytesIO):
+    """A file that returns only a few bytes at a time."""
+
+    def __init__(self, content, most):
+        super().__init__(content)
+        self.most = most
+
+    def read(self, size=-1):
+        return super().read(self.most)
+
+
+@pytest.mark.parametrize(
+    ("text", "syntax"), [(EDN, "edn"), (SET, "edn"), (JSON, "json"), (LOG, "jepsen-log")]
+)
+def test_a_chunk_may_end_anywhere(text, syntax):
+    read = partial(read_in_python, path=Path("history"))
+    wanted = read(text.encode()).history.operations
+    for most in (1, 2, 7, 17, 40):
+        file = Trickle(text.encode(), most)
+        found = read_plain(file, syntax, lambda it: read(it).history, b"INFO  jepsen.util - ")
+        assert found is not None and found.history.operations == wanted
