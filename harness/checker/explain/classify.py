@@ -190,9 +190,12 @@ class _Facts:
         return None if released else last
 
     def _would_write(self, operation: Operation) -> tuple[Value, ...]:
-        done = self.model.action(replace(operation, outcome=Outcome.OK, error=None))
         # Only the request counts, because a refused operation has no meaningful result.
-        return () if done is None else self.model.traffic(done).brings
+        try:
+            done = self.model.action(replace(operation, outcome=Outcome.OK, error=None))
+            return () if done is None else self.model.traffic(done).brings
+        except ValueError:
+            return ()  # The call may have been refused because its argument is wrong.
 
     def too_often(self) -> Classification | None:
         """Classifies a culprit that returned a value more often than it was added.

@@ -112,10 +112,15 @@ def _work(
     swaps: list[tuple[Shape, int, float]] = []  # each with its start and its end
     for item in operations:  # in order of call
         refused = item.outcome is Outcome.FAIL
-        action = model.action(replace(item, outcome=Outcome.INFO, error=None) if refused else item)
-        if action is None:
-            continue
-        shape, traffic = model.shape(action), model.traffic(action)
+        try:
+            action = model.action(
+                replace(item, outcome=Outcome.INFO, error=None) if refused else item
+            )
+            if action is None:
+                continue
+            shape, traffic = model.shape(action), model.traffic(action)
+        except ValueError:
+            continue  # The call may have been refused because its argument is wrong.
         if item.outcome is Outcome.OK and item.end is not None:
             whole = shape is not None and shape.kind in _OBSERVES
             for value in (shape.at,) if shape is not None and whole else traffic.needs:

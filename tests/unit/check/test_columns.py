@@ -189,3 +189,13 @@ def test_the_verdict_is_the_same_without_the_core(tmp_path):
     )
     assert done.returncode == 1, done.stderr
     assert judge(path, Choices()).record.ending.sentence.replace("µ", r"\u00b5") in done.stdout
+
+
+def test_a_refused_call_with_a_wrong_argument_is_ignored():
+    operations = [
+        Operation(0, 0, Call("cas", None, (1, 2, 3)), Outcome.FAIL, 0, 1),
+        Operation(1, 0, Call("read"), Outcome.OK, 2, 3, 5),
+        Operation(2, 0, Call("read"), Outcome.OK, 4, 5, 6),
+    ]
+    result = check(History(operations), "cas-register:initial=any")
+    assert [it.culprit for it in result.anomalies] == [2]
