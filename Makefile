@@ -37,7 +37,7 @@ lint: $(VENV)/.installed-dev
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 
-# The searches of the checker in Rust. Without them everything works, but slower.
+# The compiled core in Rust. Without it everything works, but slower.
 native: $(VENV)/.installed
 	$(BIN)/pip install --quiet ./native
 

@@ -6,11 +6,11 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib import import_module
-from io import BytesIO
+from io import BufferedReader, BytesIO, RawIOBase
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
-from harness.core.errors import FormatError, UsageError
+from harness.core.errors import FormatError, HarnessError, UsageError
 
 STANDARD_INPUT = Path("-")
 HISTORIES = ("history.edn", "history.txt", "jepsen.log")
@@ -27,7 +27,7 @@ _COMPRESSED = {
     b"\xfd7zXZ\x00": "lzma",
     b"BZh": "bz2",
 }
-"""The first bytes of compressed files, with the module whose ``decompress`` reads them."""
+"""The first bytes of compressed files, with the module whose ``open`` reads them."""
 
 
 @contextmanager
@@ -41,10 +41,10 @@ def opened(path: Path) -> Iterator[BinaryIO]:
     try:
         if path != STANDARD_INPUT and path.is_file():
             with path.open("rb") as file:
-                if not file.peek().startswith(tuple(_COMPRESSED)):
-                    yield file
-                    return
-        yield BytesIO(read_bytes(path))
+                module = _module_for(file.peek())
+                yield file if module is None else BufferedReader(_Unpacked(file, module, path))
+        else:
+            yield BytesIO(read_bytes(path))
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
 
@@ -62,13 +62,36 @@ def read_bytes(path: Path) -> bytes:
         raw = sys.stdin.buffer.read() if path == STANDARD_INPUT else path.read_bytes()
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
-    module = next((name for start, name in _COMPRESSED.items() if raw.startswith(start)), None)
-    if module is None:
-        return raw
-    try:
-        return bytes(import_module(module).decompress(raw))
-    except Exception as error:  # Each of these modules raises its own errors.
-        raise FormatError(f"{path}: cannot be decompressed: {error}") from error
+    module = _module_for(raw)
+    return raw if module is None else _Unpacked(BytesIO(raw), module, path).readall()
+
+
+def _module_for(head: bytes) -> str | None:
+    return next((name for start, name in _COMPRESSED.items() if head.startswith(start)), None)
+
+
+class _Unpacked(RawIOBase):
+    """A compressed file that is decompressed while it is read. Damage raises FormatError."""
+
+    def __init__(self, file: BinaryIO, module: str, path: Path) -> None:
+        self._file, self._path = import_module(module).open(file), path
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = 0) -> int:
+        return int(self._file.seek(offset, whence))
+
+    def readinto(self, buffer: Any) -> int:
+        try:
+            return int(self._file.readinto(buffer))
+        except HarnessError:  # the time limit
+            raise
+        except Exception as error:  # Each of these modules raises its own errors.
+            raise FormatError(f"{self._path}: cannot be decompressed: {error}") from error
 
 
 def find_history(folder: Path) -> Path:
