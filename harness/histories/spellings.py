@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from harness.core.columns import of_form, samples, unwritten
+from harness.core.columns import distinct, of_form, samples, unwritten
 from harness.core.operations import History, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
 from harness.histories.statuses import Status, status_of
@@ -40,15 +40,14 @@ def with_plain_results(history: History) -> History:
     reads = of_form(history.operations, lambda it: it.call.f in _READS and it.outcome is Outcome.OK)
     changes = of_form(history.operations, lambda it: it.call.f not in _READS)
     collects = any(it.call.f in ("add", "append") for it in samples(changes))
-    # These conditions only save time.
-    spelled = of_form(reads, lambda it: _may_be_spelled(it.result, collects=collects))
-    if not spelled or not unwritten(spelled, changes):
-        return history
-    given = {written(it) for it in changes} - {None}
-    results = {it.result for it in reads} - {None, ""}
+    found = of_form(reads, lambda it: it.result not in (None, ""))
+    if not any(_may_be_spelled(it.result, collects=collects) for it in samples(found)):
+        return history  # This only saves time.
+    others = unwritten(found, changes)
+    results = {it.result for it in distinct(others, "result")}
     plain: dict[Value, Value] = {}
     errors: set[Value] = set()
-    for result in results - given:
+    for result in results:
         if isinstance(result, str) and any(map(str.isalpha, result)):
             if status_of(result) in (None, Status.MISSING):
                 plain[result] = None
@@ -58,7 +57,8 @@ def with_plain_results(history: History) -> History:
             plain[result] = None
     warnings = sorted(f"the result {show(it):.40} counts as nil" for it in plain)[:3]
     warnings += sorted(f"the result {show(it):.40} counts as an error" for it in errors)[:3]
-    if given.isdisjoint(results):
+    if len(others) == len(found):
+        given = {written(it) for it in changes} - {None}
         for name, decoded in _decodings(results - errors - plain.keys(), given):
             plain |= decoded
             warnings.append(f"results are taken as {name}")

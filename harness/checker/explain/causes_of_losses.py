@@ -205,9 +205,10 @@ def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
 def _lost(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """The acknowledged changes that are lost, as many as the headline counts.
 
-    Empty if the anomaly is not a loss, or if it is not known which changes are lost.
+    Empty if the anomaly is not a loss, if it is not known which changes are lost, or if no
+    fault could explain them.
     """
-    if finding(anomaly.kind).severity is not Severity.LOST:
+    if finding(anomaly.kind).severity is not Severity.LOST or not record.faults:
         return ()
     alike = [it for it in losses(record.history.operations) if it.anomaly.kind == anomaly.kind]
     if not alike and len(anomaly.operations) <= 2:

@@ -1,8 +1,8 @@
-"""Selects the few operations that explain a violation in the long history of a register.
+"""Selects the few operations that explain a violation in a long history.
 
 An explanation visits each operation many times, which would take minutes for a million. But a write
-replaces the whole state. So the explanation needs only the operations from a write shortly before
-the culprit on, and the sources of the values that these operations have read.
+replaces the whole state of a register. So its explanation needs only the operations from a write
+shortly before the culprit on, and the sources of the values that these operations have read.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
 from harness.checker.checks.writes import READS, WRITES, ending
-from harness.checker.models.model import Model
+from harness.checker.models.model import Model, only_values
 from harness.core.columns import between, distinct, having, of_form, samples
-from harness.core.operations import Operation, Outcome, written
+from harness.core.operations import History, Operation, Outcome, written
 from harness.core.values import Value
 
 NEAR = 100
@@ -83,6 +83,33 @@ def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -
     unsure = {written(it) for it in related if it.outcome is Outcome.INFO}
     related += distinct(having(done, "written", unsure), "written")
     return Excerpt(window, since, proof, _in_order(related))
+
+
+def about_missed_element(
+    operations: Sequence[Operation], culprit: Operation, model: Model
+) -> list[Operation] | None:
+    """The history of a set, as if it had only an element that the culprit lacks, and the last one.
+
+    It has the additions of these two, the culprit and the last reads. None if this is no set, or if
+    something else may be wrong with the culprit.
+    """
+    found = culprit.result
+    if model.functions != {"add", "read"} or model.init or not isinstance(found, tuple):
+        return None
+    adds = of_form(operations, lambda it: it.call.f == "add" and it.outcome is not Outcome.FAIL)
+    done = of_form(adds, lambda it: it.outcome is Outcome.OK)
+    missed = having(between(done, "end", high=culprit.start - 1), "written", found, not_=True)
+    sources = having(between(adds, "start", high=culprit.end or 0), "written", found)
+    if not missed or len(distinct(sources, "written")) < len(found):
+        return None
+    reads = of_form(operations, lambda it: it.call.f == "read" and it.outcome is Outcome.OK)
+    last = [*between(reads, "end", low=reads[-1].start), *of_form(reads, lambda it: it.final)]
+    seen = {value for it in last if isinstance(it.result, tuple) for value in it.result}
+    lost = having(missed, "written", seen, not_=True)
+    latest = between(done, "end", low=History(done).until_ns())[0]
+    values = {written((lost or missed)[-1]), written(latest)}
+    shown = [only_values(it, values) for it in (culprit, *last)]
+    return _in_order([*having(adds, "written", values), *shown])
 
 
 def _in_order(operations: Sequence[Operation]) -> list[Operation]:

@@ -49,13 +49,13 @@ class Shrunk:
 
 def focused(
     operations: Sequence[Operation], model: Model, values: Set[Value] | None
-) -> list[Operation]:
+) -> Sequence[Operation]:
     """Restricts operations on a collection to some values, as if no other values existed.
 
     If ``values`` is None, the operations stay as they are.
     """
     if values is None or model.restrict is None:
-        return list(operations)
+        return operations
     kept = []
     for operation in operations:
         action = model.action(operation)

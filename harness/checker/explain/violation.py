@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import cast
 
 from harness.checker.explain.classify import Classification, classify
-from harness.checker.explain.excerpt import excerpt
+from harness.checker.explain.excerpt import about_missed_element, excerpt
 from harness.checker.explain.minimize import fails_at, focused, shrink
 from harness.checker.explain.phrases import did, had_happened, step, tells_state
 from harness.checker.explain.possible_states import (
@@ -22,6 +21,7 @@ from harness.checker.explain.possible_states import (
 from harness.checker.models.model import Model, State, no_traffic
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.checking import Limits
+from harness.core.columns import having
 from harness.core.operations import Operation
 from harness.core.units import show_ms
 from harness.core.values import Value, show
@@ -38,6 +38,9 @@ MANY = 5_000
 the possible states. If an object has more than ``MANY`` operations, each limit is at most
 ``QUICK_S``, because a search seldom finds more in a long history.
 """
+
+MOST_SEEN = 10_000
+"""The possible states are not computed from more operations than this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,23 +70,21 @@ class Violation:
 
         operations, culprit, model = self.operations, self.culprit, self.model
         near = excerpt(operations, culprit, model)
-        enough = False
-        with suppress(LimitReached):
-            enough = near is not None and fails_at(near.proof, culprit, model, budget(SHRINK_S))
-        shrunk = shrink(
-            near.proof if near and enough else operations, culprit, model, budget(SHRINK_S)
-        )
+        proof, related = (near.proof, near.related) if near else (operations, operations)
+        if near is None and len(operations) > MANY:
+            proof = related = about_missed_element(operations, culprit, model) or operations
+        wrong = having(proof, "index", [culprit.index])[0]
+        if proof is not operations and not _fails(proof, wrong, model, budget(SHRINK_S)):
+            near, proof = None, operations
+        shrunk = shrink(proof, wrong, model, budget(SHRINK_S))
         kept = shrunk.operations
-        named = classify(near.related if near else operations, kept, culprit, model)
-        lane_budget = functools.partial(budget, LANE_S)
-        if near and enough and near.since is not None:
+        named = classify(related, kept, wrong, model)
+        held, lane_budget = PossibleStates(), functools.partial(budget, LANE_S)
+        if near is not None and near.since is not None:
             held = possible_states(near.window, kept, culprit, model, lane_budget, near.since)
-        elif near and len(operations) > MANY:
-            held = PossibleStates()
-        else:
-            seen = focused(operations, model, shrunk.values)
-            own = next(item for item in seen if item.index == culprit.index)
+        elif len(seen := focused(operations if near else proof, model, shrunk.values)) <= MOST_SEEN:
             described = _as_part(model) if len(seen) < len(operations) else model
+            own = having(seen, "index", [culprit.index])[0]
             held = possible_states(seen, kept, own, described, lane_budget)
         partial = longest_order(operations, culprit, model, budget(PARTIAL_S))
         if named.wrong is not None:
@@ -172,6 +173,13 @@ class Violation:
             if item.index != self.culprit.index:
                 yield step(item, self.key, timed=self.timed)
         yield f"{self._did()}{self._gap(shown)}{f'; {possible}' if possible else ''}."
+
+
+def _fails(part: Sequence[Operation], culprit: Operation, model: Model, budget: Budget) -> bool:
+    try:
+        return fails_at(part, culprit, model, budget)
+    except LimitReached:
+        return False
 
 
 _EMPTY_WORDS = (("{…}",), ("[…]",))

@@ -29,10 +29,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from math import inf
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, cast
 
 from harness.checker.models.model import UNSEEN, Action, Kind, Model, Shape, State
 from harness.checker.models.registers import UNKNOWN_REGISTERS
+from harness.core.columns import distinct, having, of_form
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value
 
@@ -87,17 +88,22 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
     first = cache(partial(_work, operations[:_FIRST], model))
     whole = first if len(operations) <= _FIRST else cache(partial(_work, operations, model))
 
+    def is_never_written(state: State) -> bool:
+        plain = model.builtin is not None and model.builtin.kind == "register"
+        return plain and not having(operations, "written", [cast("Value", state)])
+
     def is_own(state: State) -> bool:
-        if state is UNSEEN and model.builtin is not None:
-            return False  # No operation writes it.
+        if model.builtin is not None and (state is UNSEEN or is_never_written(state)):
+            return False
         seen, is_work = first()
         early = state in seen and seen[state] < operations[:_FIRST][-1].start
-        return (is_work if early else whole()[1])(state)
+        # More operations cannot show that the state is not their work.
+        return is_work(state) or (not early and whole()[1](state))
 
     return is_own
 
 
-_FIRST = 2_000
+_FIRST = 300
 """If a state was observed during this number of first operations, later ones are not needed."""
 
 
@@ -275,14 +281,12 @@ def common_elements(operations: Sequence[Operation], model: Model) -> Iterator[S
     No other candidate is necessary, because a legal order stays legal if the set contains the
     elements of the second candidate from the start.
     """
-    reads: list[frozenset[object]] = []
-    added = set()
-    for _, action, shape in _shaped(operations, model):
-        if shape.kind is Kind.UPDATE:
-            added.add(action.value)
-        elif isinstance(shape.at, frozenset):
-            reads.append(shape.at)
+    shapes = _shaped(of_form(operations, lambda it: it.call.f != "add"), model)
+    reads = [shape.at for _, _, shape in shapes if isinstance(shape.at, frozenset)]
     if reads:
         common = frozenset.intersection(*reads)
-        yield common - added
+        adds = of_form(operations, lambda it: it.call.f == "add" and it.outcome is not Outcome.FAIL)
+        added = distinct(having(adds, "written", common), "written")
+        if len(added) < len(common):
+            yield common - {it.call.value for it in added}
         yield common

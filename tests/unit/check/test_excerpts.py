@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.checker import parse_model
+from harness.checker import check, parse_model
 from harness.checker.checks import writes
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.explain import excerpt
@@ -78,3 +78,17 @@ def test_an_excerpt_is_short_and_has_the_source_of_an_old_value():
     assert found is not None and len(found.related) < 250
     assert written(found.proof[0]) == 7
     assert fails_at(found.proof, read, model, Budget(Limits()))
+
+
+@pytest.mark.parametrize(("at_the_end", "kind"), [((), "lost element"), ((2_000,), "stale read")])
+def test_one_element_explains_the_read_of_a_large_set(at_the_end, kind):
+    adds = [
+        Operation(it, 0, Call("add", None, it), Outcome.OK, 2 * it, 2 * it + 1)
+        for it in range(5_001)
+    ]
+    rest = tuple(it for it in range(5_001) if it != 2_000)
+    early = Operation(6_000, 1, Call("read"), Outcome.OK, 20_000, 20_001, rest)
+    late = Operation(6_001, 1, Call("read"), Outcome.OK, 20_002, 20_003, rest + at_the_end)
+    (anomaly,) = check(History([*adds, early, late]), "set", always_levels=False).anomalies
+    assert (anomaly.kind, anomaly.operations) == (kind, (2_000, 6_000))
+    assert "without 2000" in anomaly.sentence and anomaly.legal == ("{… 2000}",)
