@@ -211,9 +211,10 @@ class _Queue:
             soonest[place] = min(soonest[place + 1], taken[place].take_end)
         deadlines: list[tuple[float, int, _Element]] = []
         for number, element in enumerate(elements):
-            if element.dequeue < 0:
+            if element.take_end == NEVER:
                 until = soonest[bisect_right(put_calls, element.put_end)]
-                if until < NEVER:
+                # A dequeue that has not returned yet does not count if it was called too late.
+                if until < element.take_call:
                     deadlines.append((until, number, element))
         free = [operation for operation in self.unanswered if calls[operation] < last]
         deadlines.sort()
