@@ -4,9 +4,9 @@ use crate::history::objects::object_of;
 use crate::history::queries::by_key;
 use crate::history::rows::Rows;
 use crate::history::table::Table;
-use crate::methods;
 use crate::models::{Builtin, Model, Posed};
 use crate::problem::{python_budget, Budget, Context, Solved, CHECK_EVERY};
+use crate::{methods, monitors};
 use pyo3::exceptions::{PyIndexError, PyRuntimeError};
 use pyo3::prelude::*;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -45,13 +45,16 @@ struct Found {
 
 /// None if the model cannot convert the operations.
 fn one(table: &Table, model: &Model, rows: &[u32], budget: Budget) -> PyResult<Option<Found>> {
-    let Some(Posed { problem, rows, idle, transitions }) = model.pose(table, rows) else {
+    let Some(Posed { problem, rows, idle, transitions, monitor }) = model.pose(table, rows) else {
         return Ok(None);
     };
     let began = Instant::now();
     let mut context = Context::with(transitions, budget, problem.kinds.len());
-    let solved = methods::solve(&problem, &mut context, &methods::suitable(&problem))?;
-    let solved = solved.expect("the last method never gives up");
+    let solved = match monitor {
+        Some(monitor) => monitors::solve(&problem, &monitor, &mut context)?,
+        None => methods::solve(&problem, &mut context, &methods::suitable(&problem))?
+            .expect("the last method never gives up"),
+    };
     let proof = match (solved.order, solved.dead) {
         (Some(mut order), _) => {
             order.iter_mut().for_each(|it| *it = rows[*it as usize]);

@@ -11,6 +11,7 @@ mod local_proof;
 mod masks;
 mod methods;
 mod models;
+mod monitors;
 mod open_operations;
 mod problem;
 mod read;

@@ -413,7 +413,7 @@ def fifo_queue(name: str) -> Model:
 
     A dequeue that returned nil found the queue empty.
     """
-    return Model(
+    model = Model(
         name=name,
         init=(),
         step=_fifo_step,
@@ -424,6 +424,7 @@ def fifo_queue(name: str) -> Model:
         answer=lambda state: (show(state[0] if isinstance(state, tuple) and state else None),),
         monitor=fifo,
     )
+    return built_in(model, "fifo-queue", None)
 
 
 def _fifo_step(state: State, action: Action) -> State | Refused:
@@ -458,7 +459,7 @@ def unordered_queue(name: str, initial: Sequence[Value] = ()) -> Model:
 
     A dequeue that returned nil found the queue empty.
     """
-    return replace(
+    model = replace(
         fifo_queue(name),
         init=tuple(sorted(initial, key=repr)),
         step=_bag_step,
@@ -466,6 +467,7 @@ def unordered_queue(name: str, initial: Sequence[Value] = ()) -> Model:
         answer=_any_element,
         monitor=None if initial else bag,
     )
+    return model if initial else built_in(model, "unordered-queue", None)
 
 
 def first_elements(operations: Sequence[Operation], _model: Model) -> Iterator[State]:

@@ -57,7 +57,7 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
         false => UNSEEN,
     };
     let initial = state(&mut states, model.initial_number?.into());
-    let added = builder.added();
+    let added = builder.operands();
     let transitions = Box::new(move |before: u32, class: u32| {
         let sum = states.sums[before as usize] + deltas.sums[added[class as usize] as usize];
         Ok(vec![if before == UNSEEN { UNSEEN } else { state(&mut states, sum) }])

@@ -5,12 +5,14 @@
 //! without a pair. Python then converts the operations, or reports the error.
 
 mod counters;
+mod queues;
 mod registers;
 mod sequences;
 
 use crate::history::objects::{known_value, ABSENT};
 use crate::history::table::{Common, Outcome, Table, NEVER};
 use crate::history::values::{Data, Value, NIL};
+use crate::monitors::Monitor;
 use crate::problem::{Kind, Problem, Transitions, NONE};
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
@@ -24,6 +26,8 @@ enum Object {
     Counter,
     Mutex,
     OwnedMutex,
+    FifoQueue,
+    UnorderedQueue,
 }
 
 /// What an operation does.
@@ -41,6 +45,8 @@ enum Effect {
     Add,
     Acquire,
     Release,
+    Dequeue,
+    UnansweredDequeue,
 }
 
 /// A model, for the operations of one table.
@@ -71,6 +77,8 @@ impl Model {
             "counter" => Object::Counter,
             "mutex" => Object::Mutex,
             "owned-mutex" => Object::OwnedMutex,
+            "fifo-queue" => Object::FifoQueue,
+            "unordered-queue" => Object::UnorderedQueue,
             _ => return None,
         };
         let is_mismatch = |error| {
@@ -89,9 +97,11 @@ impl Model {
                 ("write" | "put", _) => Effect::Write,
                 ("delete", _) => Effect::Delete,
                 ("cas", _) => Effect::Cas,
-                ("append" | "add" | "increment" | "inc", _) => Effect::Add,
+                ("append" | "add" | "increment" | "inc" | "enqueue", _) => Effect::Add,
                 ("acquire", _) => Effect::Acquire,
                 ("release", _) => Effect::Release,
+                ("dequeue", Outcome::Info) => Effect::UnansweredDequeue,
+                ("dequeue", _) => Effect::Dequeue,
                 _ => return None,
             })
         };
@@ -127,9 +137,9 @@ impl Model {
     /// Whether the state of an object is one value, which is only read and replaced.
     pub fn is_register(&self, table: &Table, rows: &[u32]) -> bool {
         match self.object {
-            Object::Counter | Object::List => false,
+            Object::Register | Object::Mutex | Object::OwnedMutex => true,
             Object::KeyValue => rows.iter().all(|row| self.effect(table, *row) != Effect::Add),
-            _ => true,
+            _ => false,
         }
     }
 
@@ -137,6 +147,7 @@ impl Model {
     pub fn pose(&self, table: &Table, rows: &[u32]) -> Option<Posed> {
         match self.object {
             Object::Counter => counters::pose(self, table, rows),
+            Object::FifoQueue | Object::UnorderedQueue => queues::pose(self, table, rows),
             _ if self.is_register(table, rows) => registers::pose(self, table, rows),
             _ => sequences::pose(self, table, rows),
         }
@@ -151,9 +162,17 @@ pub struct Posed {
     /// Operations that returned, but are legal at any place. A legal order must contain them.
     pub idle: Vec<u32>,
     pub transitions: Transitions,
+    /// If there is a monitor, it decides the problem, and no search does.
+    pub monitor: Option<Monitor>,
 }
 
-/// The kind of an action, and its states `at` and `to`. For an update, `at` is what it adds.
+/// For a problem that has a monitor, or whose kinds determine all transitions.
+fn no_transitions() -> Transitions {
+    Box::new(|_, _| unreachable!("the problem needs no transitions"))
+}
+
+/// The kind of an action, and its states `at` and `to`. If only the transitions define the
+/// action, `at` is its operand, such as the value that it adds.
 type Shape = (Kind, u32, u32);
 
 /// Collects the operations of a problem, and groups them into classes.
@@ -195,22 +214,23 @@ impl<'a> Builder<'a> {
         let Builder { table, rows, idle, classes, shapes, known } = self;
         drop(known);
         let kinds: Vec<Kind> = shapes.iter().map(|it| it.0).collect();
+        let at = |it: &Shape| if matches!(it.0, Kind::Update | Kind::Other) { NONE } else { it.1 };
         let problem = Problem {
             classes,
             returned: rows.iter().map(|row| table.end[*row as usize] != NEVER).collect(),
             events: events(table, &rows),
-            at: shapes.iter().map(|it| if it.0 == Kind::Update { NONE } else { it.1 }).collect(),
+            at: shapes.iter().map(at).collect(),
             to: shapes.iter().map(|it| it.2).collect(),
             mute: if kinds.contains(&Kind::ReadOther) { NONE } else { unseen },
             kinds,
             initial,
             commutes,
         };
-        Posed { problem, rows, idle, transitions }
+        Posed { problem, rows, idle, transitions, monitor: None }
     }
 
-    /// What the updates of each class add.
-    fn added(&self) -> Vec<u32> {
+    /// The operand of each class.
+    fn operands(&self) -> Vec<u32> {
         self.shapes.iter().map(|it| it.1).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Objects whose state is one value: registers, maps without appends, and locks.
 
-use super::{Builder, Effect, Model, Object, Posed};
+use super::{no_transitions, Builder, Effect, Model, Object, Posed};
 use crate::history::table::Table;
 use crate::history::values::{compared, Data, Value, NIL, TRUE};
 use crate::problem::{Kind, NONE};
@@ -32,7 +32,7 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
             },
             Effect::Acquire => (Kind::Cas, Some(NIL), held()),
             Effect::Release => (Kind::Cas, held(), Some(NIL)),
-            Effect::Add => return None,
+            _ => return None,
         }))
     };
     let mut states = FxHashMap::<Value, u32>::with_capacity_and_hasher(14, Default::default());
@@ -51,6 +51,5 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     }
     let initial = state(Some(plain(model.initial)));
     drop(states);
-    let never = Box::new(|_, _| unreachable!("the kinds determine all transitions"));
-    Some(builder.finish(initial, UNSEEN, false, never))
+    Some(builder.finish(initial, UNSEEN, false, no_transitions()))
 }

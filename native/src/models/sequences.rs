@@ -109,7 +109,7 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     }
     // The core knows only the bytes of values that are in the history.
     let initial = state(Some(model.initial).filter(|it| *it != ABSENT)?)?;
-    let added = builder.added();
+    let added = builder.operands();
     let transitions = Box::new(move |before: u32, class: u32| {
         let (piece, beginning) = (&pieces[&added[class as usize]], all.states[before as usize]);
         Ok(vec![if before == UNSEEN { UNSEEN } else { all.after(beginning, piece) }])
