@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 
 from benchmarks.checker import clients
-from benchmarks.checker.things import KeyValue, Queue
+from benchmarks.checker.things import KeyValue, Members, Queue
 from harness.checker import parse_model, verify_witness
 from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
@@ -27,6 +27,7 @@ THINGS: dict[str, tuple[str, Callable[[], clients.Thing]]] = {
     "long bag": ("unordered-queue", partial(Queue, 8, orderly=False)),
     "bag with repeated values": ("unordered-queue", partial(Queue, 2, values=3, orderly=False)),
     "lists": ("kv-append", partial(KeyValue, 2)),
+    "set": ("set", Members),
 }
 
 

@@ -193,7 +193,7 @@ class Builtin(NamedTuple):
     """Describes a built-in model to the compiled core, which has the same one (``native/``).
 
     Attributes:
-        kind: ``register``, ``kv``, ``list``, ``counter``, ``mutex``, ``owned-mutex``,
+        kind: ``register``, ``kv``, ``list``, ``set``, ``counter``, ``mutex``, ``owned-mutex``,
             ``fifo-queue`` or ``unordered-queue``.
         initial: the initial value. None if the object is empty or free, ``...`` for :data:`UNSEEN`.
         functions: the names of the operations.

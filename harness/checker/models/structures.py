@@ -165,7 +165,7 @@ def _list_traffic(action: Action, initial: State) -> Traffic:
 
 def grow_set(name: str, initial: frozenset[Value] = frozenset()) -> Model:
     """A set for each key: ``add`` an element, ``read`` all elements."""
-    return Model(
+    model = Model(
         name=name,
         init=initial,
         step=_set_step,
@@ -178,6 +178,7 @@ def grow_set(name: str, initial: frozenset[Value] = frozenset()) -> Model:
         restrict=only_values,
         monitor=growing_set,
     )
+    return model if initial else built_in(model, "set", None)
 
 
 def _members(result: Value) -> frozenset[Value]:

@@ -8,6 +8,7 @@ mod counters;
 mod queues;
 mod registers;
 mod sequences;
+mod sets;
 
 use crate::history::objects::{known_value, ABSENT};
 use crate::history::table::{Common, Outcome, Table, NEVER};
@@ -23,6 +24,7 @@ enum Object {
     Register,
     KeyValue,
     List,
+    Set,
     Counter,
     Mutex,
     OwnedMutex,
@@ -74,6 +76,7 @@ impl Model {
             "register" => Object::Register,
             "kv" => Object::KeyValue,
             "list" => Object::List,
+            "set" => Object::Set,
             "counter" => Object::Counter,
             "mutex" => Object::Mutex,
             "owned-mutex" => Object::OwnedMutex,
@@ -146,6 +149,7 @@ impl Model {
     /// Converts the operations of one object. The model must know their functions.
     pub fn pose(&self, table: &Table, rows: &[u32]) -> Option<Posed> {
         match self.object {
+            Object::Set => sets::pose(self, table, rows),
             Object::Counter => counters::pose(self, table, rows),
             Object::FifoQueue | Object::UnorderedQueue => queues::pose(self, table, rows),
             _ if self.is_register(table, rows) => registers::pose(self, table, rows),

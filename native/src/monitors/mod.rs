@@ -5,6 +5,7 @@
 //! A time is twice the position of an event. So the odd times are the moments between two events.
 
 pub mod queues;
+pub mod sets;
 
 use crate::problem::{Context, Kind, Problem, Solved, NONE};
 use pyo3::PyResult;
