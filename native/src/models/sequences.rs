@@ -8,60 +8,83 @@ use crate::history::table::Table;
 use crate::history::values::{compared, Data, Value, Values, NIL};
 use crate::problem::{Kind, NONE};
 use rustc_hash::FxHashMap;
+use std::ops::Range;
 
 /// The state for all sequences with which no observed sequence begins.
 const UNSEEN: u32 = 0;
+const EMPTY: u32 = 1;
 
 /// Numbers the beginnings of the sequences that were observed.
 struct Beginnings {
-    /// Sorted, so that those with the same beginning follow each other.
-    observed: Vec<Vec<u8>>,
-    /// For each state, the first observed sequence that begins with it, and its length.
-    states: Vec<(usize, usize)>,
+    /// The observed sequences, one after the other.
+    bytes: Vec<u8>,
+    /// Their places in `bytes`. Sorted, so that those with the same beginning follow each other.
+    observed: Vec<Range<usize>>,
+    /// For each state, the observed sequences that begin with it, and its length.
+    states: Vec<(Range<usize>, usize)>,
+    /// The first of these sequences and the length → the state.
     known: FxHashMap<(usize, usize), u32>,
 }
 
 impl Beginnings {
-    /// The state after `piece` was appended to the first `length` bytes of `observed[first]`.
-    fn after(&mut self, (first, length): (usize, usize), piece: &[u8]) -> u32 {
-        let later = &self.observed[first..];
-        let head = &later[0][..length];
-        let place = later.partition_point(|it| it.strip_prefix(head).is_some_and(|it| it < piece));
-        let rest = later.get(place).and_then(|it| it.strip_prefix(head));
-        if !rest.is_some_and(|it| it.starts_with(piece)) {
+    fn new(bytes: Vec<u8>, mut observed: Vec<Range<usize>>) -> Self {
+        observed.sort_by_key(|it| &bytes[it.clone()]);
+        let mut states = Vec::with_capacity(2 * observed.len());
+        states.extend([(0..0, 0), (0..observed.len(), 0)]);
+        let known = FxHashMap::with_capacity_and_hasher(2 * observed.len(), Default::default());
+        Beginnings { bytes, observed, states, known }
+    }
+
+    /// The state after `piece` was appended. Compares only as many bytes as it has.
+    fn after(&mut self, state: u32, piece: &[u8]) -> u32 {
+        if piece.is_empty() {
+            return state;
+        }
+        let (places, length) = self.states[state as usize].clone();
+        let rest = |it: &Range<usize>| &self.bytes[it.start + length..it.end];
+        let first =
+            places.start + self.observed[places.clone()].partition_point(|it| rest(it) < piece);
+        let later = &self.observed[first..places.end];
+        if !later.first().is_some_and(|it| rest(it).starts_with(piece)) {
             return UNSEEN;
         }
-        let state = (first + place, length + piece.len());
-        *self.known.entry(state).or_insert_with(|| {
-            self.states.push(state);
+        *self.known.entry((first, length + piece.len())).or_insert_with(|| {
+            let count = later.partition_point(|it| rest(it).starts_with(piece));
+            self.states.push((first..first + count, length + piece.len()));
             self.states.len() as u32 - 1
         })
     }
 }
 
-/// The bytes of a whole sequence. None if it is a list instead of a text, or the reverse.
-fn whole(values: &Values, value: Value, texts: bool) -> Option<Vec<u8>> {
+/// Adds a whole sequence to `bytes`, and returns its place. None if it is a list instead of a text,
+/// or the reverse.
+fn whole(values: &Values, value: Value, texts: bool, bytes: &mut Vec<u8>) -> Option<Range<usize>> {
+    let start = bytes.len();
     match values.get(value) {
-        Data::Nil | Data::Text([]) => Some(Vec::new()),
-        Data::Text(text) if texts => Some(text.to_vec()),
-        Data::List(items) if !texts => Some(items.iter().flat_map(|it| it.to_ne_bytes()).collect()),
-        _ => None,
+        Data::Nil | Data::Text([]) => {}
+        Data::Text(text) if texts => bytes.extend(text),
+        Data::List(items) if !texts => bytes.extend(items.iter().flat_map(|it| it.to_ne_bytes())),
+        _ => return None,
     }
+    Some(start..bytes.len())
 }
 
-/// The bytes that an append adds.
-fn piece(values: &Values, value: Value, texts: bool) -> Option<Vec<u8>> {
+/// The same for the bytes that an append adds.
+fn piece(values: &Values, value: Value, texts: bool, bytes: &mut Vec<u8>) -> Option<Range<usize>> {
+    let start = bytes.len();
     match values.get(value) {
-        _ if !texts => Some(compared(value).to_ne_bytes().to_vec()),
-        Data::Text(text) => Some(text.to_vec()),
-        Data::Int(number) => Some(number.to_string().into_bytes()),
-        _ => None,
+        _ if !texts => bytes.extend(compared(value).to_ne_bytes()),
+        Data::Text(text) => bytes.extend(text),
+        Data::Int(number) => bytes.extend(number.to_string().bytes()),
+        _ => return None,
     }
+    Some(start..bytes.len())
 }
 
 pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     let (values, is_list) = (&*table.values, model.object == Object::List);
-    let mut seen = vec![NIL];
+    let mut seen = Vec::with_capacity(rows.len() + 1);
+    seen.push(NIL);
     for row in rows {
         match model.effect(table, *row) {
             Effect::Read => seen.push(table.result[*row as usize]),
@@ -73,18 +96,25 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     }
     seen.sort_unstable();
     seen.dedup();
-    let texts = !is_list || seen.iter().any(|it| matches!(values.get(*it), Data::Text([_, ..])));
-    let observed = seen.iter().map(|it| whole(values, *it, texts)).collect::<Option<_>>()?;
-    let mut all = Beginnings { observed, states: vec![(0, 0)], known: FxHashMap::default() };
-    all.observed.sort_unstable();
-    let mut states: FxHashMap<Value, u32> = FxHashMap::default();
+    let is_text = |value: &Value| matches!(values.get(*value), Data::Text([_, ..]));
+    let texts = !is_list || seen.iter().any(is_text);
+    let mut bytes = Vec::with_capacity(64 * seen.len());
+    let observed = seen.iter().map(|it| whole(values, *it, texts, &mut bytes));
+    let observed = observed.collect::<Option<_>>()?;
+    let mut all = Beginnings::new(bytes, observed);
+    let mut bytes = Vec::with_capacity(256);
+    let mut states = FxHashMap::with_capacity_and_hasher(seen.len(), Default::default());
     let mut state = |value: Value| -> Option<u32> {
         if !states.contains_key(&value) {
-            states.insert(value, all.after((0, 0), &whole(values, value, texts)?));
+            bytes.clear();
+            whole(values, value, texts, &mut bytes)?;
+            states.insert(value, all.after(EMPTY, &bytes));
         }
         Some(states[&value])
     };
-    let mut pieces: FxHashMap<Value, Vec<u8>> = FxHashMap::default();
+    // The bytes of all appends, and the place of each appended value in them.
+    let mut pieces = Vec::with_capacity(8 * rows.len());
+    let mut places = FxHashMap::with_capacity_and_hasher(rows.len() / 2, Default::default());
     let mut builder = Builder::new(table, rows.len());
     for row in rows {
         let value = table.value[*row as usize];
@@ -92,6 +122,8 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
             Effect::Nothing | Effect::Idle => continue,
             Effect::Read => (Kind::Read, state(table.result[*row as usize])?, NONE),
             Effect::Write if is_list && value == NIL => return None,
+            // No read returns a text, so none can see this one.
+            Effect::Write if !texts && is_text(&value) => (Kind::Write, NONE, UNSEEN),
             Effect::Write => (Kind::Write, NONE, state(value)?),
             Effect::Delete => (Kind::Write, NONE, state(NIL)?),
             Effect::RefusedCas => (Kind::ReadOther, state(values.pair(value)?.0)?, NONE),
@@ -100,7 +132,7 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
                 (old, new) => (Kind::Cas, old?, new?),
             },
             Effect::Add => {
-                pieces.insert(value, piece(values, value, texts)?);
+                places.insert(value, piece(values, value, texts, &mut pieces)?);
                 (Kind::Update, value, NONE)
             }
             _ => return None,
@@ -111,8 +143,7 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     let initial = state(Some(model.initial).filter(|it| *it != ABSENT)?)?;
     let added = builder.operands();
     let transitions = Box::new(move |before: u32, class: u32| {
-        let (piece, beginning) = (&pieces[&added[class as usize]], all.states[before as usize]);
-        Ok(vec![if before == UNSEEN { UNSEEN } else { all.after(beginning, piece) }])
+        Ok(vec![all.after(before, &pieces[places[&added[class as usize]].clone()])])
     });
     Some(builder.finish(initial, UNSEEN, false, transitions))
 }
