@@ -5,50 +5,75 @@ use crate::history::table::Table;
 use crate::history::values::{compared, Value, NIL};
 use crate::monitors;
 use crate::problem::{Kind, NONE};
-use rustc_hash::FxHashMap;
-use std::sync::Arc;
+use hashbrown::HashTable;
+use rustc_hash::FxBuildHasher;
+use std::hash::BuildHasher;
 
 const EMPTY: u32 = 0;
 
 /// Numbers the contents of a queue. Those of an unordered queue are sorted.
-#[derive(Default)]
 struct Contents {
-    states: Vec<Arc<[Value]>>,
-    known: FxHashMap<Arc<[Value]>, u32>,
-    /// Memory that `number` reuses.
-    joined: Vec<Value>,
+    in_order: bool,
+    /// The elements of all states, one state after the other.
+    elements: Vec<Value>,
+    /// Where each state starts in `elements`, and where the last one ends.
+    starts: Vec<usize>,
+    /// Each state except `EMPTY`, with its hash.
+    known: HashTable<(u32, u64)>,
 }
 
 impl Contents {
-    /// The state that has the elements of these parts.
-    fn number(&mut self, parts: &[&[Value]]) -> u32 {
-        self.joined.clear();
-        parts.iter().for_each(|it| self.joined.extend_from_slice(it));
-        self.known.get(&self.joined[..]).copied().unwrap_or_else(|| {
-            let (state, elements) = (self.states.len() as u32, Arc::from(&self.joined[..]));
-            self.states.push(Arc::clone(&elements));
-            self.known.insert(elements, state);
-            state
-        })
+    fn new(in_order: bool) -> Self {
+        Contents { in_order, elements: Vec::new(), starts: vec![0, 0], known: HashTable::new() }
     }
 
-    fn after_enqueue(&mut self, state: u32, value: Value, in_order: bool) -> Vec<u32> {
-        let held = self.states[state as usize].clone();
-        let place = if in_order { held.len() } else { held.partition_point(|it| *it < value) };
-        vec![self.number(&[&held[..place], &[value], &held[place..]])]
+    fn held(&self, state: u32) -> &[Value] {
+        &self.elements[self.starts[state as usize]..self.starts[state as usize + 1]]
+    }
+
+    /// The state after a value was inserted at a place. Without one, the element there is removed.
+    fn changed(&mut self, state: u32, place: usize, value: Option<Value>) -> u32 {
+        let (start, end) = (self.starts[state as usize], self.starts[state as usize + 1]);
+        let before = self.elements.len();
+        self.elements.extend_from_within(start..start + place);
+        self.elements.extend(value);
+        self.elements.extend_from_within(start + place + usize::from(value.is_none())..end);
+        let new = &self.elements[before..];
+        if new.is_empty() {
+            return EMPTY;
+        }
+        let hash = FxBuildHasher.hash_one(new);
+        if let Some(&(known, _)) =
+            self.known.find(hash, |it| it.1 == hash && self.held(it.0) == new)
+        {
+            self.elements.truncate(before);
+            return known;
+        }
+        let state = self.starts.len() as u32 - 1;
+        self.starts.push(self.elements.len());
+        self.known.insert_unique(hash, (state, hash), |it| it.1);
+        state
+    }
+
+    fn after_enqueue(&mut self, state: u32, value: Value) -> Vec<u32> {
+        let place = self.held(state).partition_point(|it| self.in_order || *it < value);
+        vec![self.changed(state, place, Some(value))]
     }
 
     /// `value` is nil for an unanswered dequeue.
-    fn after_dequeue(&mut self, state: u32, value: Value, in_order: bool) -> Vec<u32> {
-        if state == EMPTY && value == NIL {
-            return vec![EMPTY];
+    fn after_dequeue(&mut self, state: u32, value: Value) -> Vec<u32> {
+        if state == EMPTY {
+            return Vec::from_iter((value == NIL).then_some(EMPTY));
         }
-        let held = self.states[state as usize].clone();
-        (0..if in_order { held.len().min(1) } else { held.len() })
-            .filter(|at| value == NIL || held[*at] == value)
-            .filter(|at| *at == 0 || held[at - 1] != held[*at])
-            .map(|at| self.number(&[&held[..at], &held[at + 1..]]))
-            .collect()
+        let mut states = Vec::new();
+        for place in 0..if self.in_order { 1 } else { self.held(state).len() } {
+            let held = self.held(state);
+            let is_repeated = place > 0 && held[place - 1] == held[place];
+            if !is_repeated && (value == NIL || held[place] == value) {
+                states.push(self.changed(state, place, None));
+            }
+        }
+        states
     }
 }
 
@@ -71,14 +96,13 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     let mut posed = builder.finish(EMPTY, NONE, !in_order, no_transitions());
     posed.monitor = monitors::queues::monitor(&posed.problem, &values, in_order);
     if posed.monitor.is_none() {
-        let (kinds, mut contents) = (posed.problem.kinds.clone(), Contents::default());
-        contents.number(&[]);
+        let (kinds, mut contents) = (posed.problem.kinds.clone(), Contents::new(in_order));
         posed.transitions = Box::new(move |state, class| {
             let value = values[class as usize];
             Ok(match kinds[class as usize] {
-                Kind::Update => contents.after_enqueue(state, value, in_order),
+                Kind::Update => contents.after_enqueue(state, value),
                 Kind::Read => Vec::from_iter((state == EMPTY).then_some(EMPTY)),
-                _ => contents.after_dequeue(state, value, in_order),
+                _ => contents.after_dequeue(state, value),
             })
         });
     }
