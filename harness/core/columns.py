@@ -6,9 +6,9 @@ fast for :class:`Columns` and give the same result for any other sequence.
 
 Operations have the same *form* if they have the same function, outcome, error and node, and keys,
 arguments and results of the same types. For lists of up to three items, the type of each item
-counts, and for longer ones only which types occur. Empty texts, texts of numbers, true and false
-are types of their own. Final reads have other forms than the operations of the load, and answers
-with a position have other forms than those without one.
+counts, and for longer ones that of the first and which types occur. Empty texts, texts of numbers,
+true and false are types of their own. Final reads have other forms than the operations of the load,
+and answers with a position have other forms than those without one.
 """
 
 from __future__ import annotations

@@ -47,17 +47,16 @@ enum Type {
 /// The number of the form of a value: its type and, for a list, the forms of its items.
 pub type Form = u32;
 
-/// Up to this length, the form of a list has the form of each item. Otherwise it has only the set
-/// of the types within the list.
+/// Up to this length, the form of a list has the form of each item. Otherwise it has that of the
+/// first item, and the set of the types within the list.
 const SHORT: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 struct ListForm {
     /// A bit for each type within the list, at any depth.
     types: u16,
-    has_lists: bool,
-    /// Whether the list may be a transaction or contain one: it begins with a list, or has lists
-    /// within lists.
+    /// Whether the list may be a transaction or contain one: it begins with a list such as
+    /// `[:append 1 2]`.
     nested: bool,
     /// At most `SHORT + 1`.
     length: u8,
@@ -144,20 +143,17 @@ impl Values {
 
     fn list_form(&mut self, items: &[Value]) -> Form {
         let mut form = ListForm { length: items.len().min(SHORT + 1) as u8, ..Default::default() };
-        for (place, item) in items.iter().enumerate() {
-            match self.list(*item) {
-                None => form.types |= 1 << self.form(*item),
-                Some(inner) => {
-                    form.types |= inner.types;
-                    form.has_lists = true;
-                    form.nested |= place == 0 || inner.has_lists;
-                }
-            }
+        for item in items {
+            let inner = self.list(*item);
+            form.types |= inner.map_or_else(|| 1 << self.form(*item), |it| it.types);
+            form.nested |= inner.is_some_and(|it| it.nested);
         }
-        if items.len() <= SHORT && !form.nested {
-            for (place, item) in items.iter().enumerate() {
-                form.items[place] = self.form(*item);
-            }
+        if let Some(Data::List(&[name, _, _])) = items.first().map(|it| self.get(*it)) {
+            form.nested |= matches!(self.get(name), Data::Text(_));
+        }
+        let exact = if items.len() <= SHORT { SHORT } else { 1 };
+        for (place, item) in items.iter().enumerate().take(if form.nested { 0 } else { exact }) {
+            form.items[place] = self.form(*item);
         }
         *self.list_forms.entry(form).or_insert_with(|| {
             self.lists.push(form);
