@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from harness.core.events import (
     LOAD,
@@ -20,13 +19,11 @@ from harness.core.events import (
 from harness.core.faults import FaultRecord
 from harness.core.operations import Outcome
 from harness.core.plan import Plan
+from harness.core.protocols import NodeStatus
 from harness.core.reachability import cut_off
 from harness.core.units import SECOND
 from harness.core.verdict import CheckResult
 from harness.reports.figures import quantile
-
-if TYPE_CHECKING:
-    from harness.core.protocols import NodeStatus
 
 RECENT = 1000
 """The number of recent answers from which the latencies and the rate are computed."""

@@ -23,9 +23,9 @@ from harness.checker.models.registry import parse_model
 from harness.checker.search.engines import by_python
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import to_problem
-from harness.core.checking import Limits
 from harness.core.errors import UsageError
 from harness.core.operations import Event, Invoke, Operation, Outcome, operation
+from harness.core.protocols import Limits
 from harness.core.text_numbers import EqualNumbers
 from harness.core.verdict import Verdict
 

@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Invoke, Operation
 from harness.core.plan import Plan
+from harness.core.protocols import NodeStatus
 from harness.core.record import record
 from harness.core.run import Ending, Noticed
 from harness.core.verdict import CheckResult, Verdict
-
-if TYPE_CHECKING:
-    from harness.core.protocols import NodeStatus
 
 
 @dataclass(frozen=True, slots=True)

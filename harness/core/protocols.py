@@ -8,17 +8,20 @@ a real one.
 from __future__ import annotations
 
 import random
+import time
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from dataclasses import dataclass, field, replace
+from math import inf
+from pathlib import Path
+from typing import Any, Protocol, runtime_checkable
 
-from harness.core import checking
 from harness.core.cluster import Cluster, Link, Place, ServerSpec
-from harness.core.faults import FaultSpec, FaultStep, Proof
-from harness.core.operations import Call, Completion
+from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
+from harness.core.operations import Call, Completion, History
 from harness.core.reference_counts import ReferenceCounts
 from harness.core.values import Value
+from harness.core.verdict import CheckResult
 
 # -- the system under test ---------------------------------------------------------------------
 
@@ -548,10 +551,67 @@ def capability_of(nemesis: Nemesis, variant: str | None) -> str:
     return needs or nemesis.capability
 
 
-# The protocols of checks, so that plug-ins find all protocols here.
-Checker: TypeAlias = checking.Checker
-Evidence: TypeAlias = checking.Evidence
-Limits: TypeAlias = checking.Limits
+# -- checks -------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """How much time and memory a check may use.
+
+    The time is in wall seconds. The memory is in bytes, in addition to what the process uses when
+    the check starts.
+
+    ``until`` is the time at which all parts of the check must end, in seconds of
+    ``time.perf_counter()``. Several checks can share it.
+    """
+
+    time_s: float = 60.0
+    memory_bytes: int = 2 << 30
+    until: float = inf
+
+    def from_now(self) -> Limits:
+        """The limits of a check that begins now."""
+        return replace(self, until=min(self.until, time.perf_counter() + self.time_s))
+
+    def at_most(self, seconds: float) -> Limits:
+        """The limits of a part that may use at most this many seconds."""
+        return replace(self, time_s=min(seconds, self.time_s))
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """The data for a check. ``traces`` are the trace files of the nodes that have one.
+
+    Times in traces are times of the host's CLOCK_MONOTONIC. ``origin_ns`` is the time of this clock
+    at time zero of the history.
+    """
+
+    history: History
+    nodes: tuple[str, ...] = ()
+    model: str | None = None
+    traces: Mapping[str, Path] = field(default_factory=dict)
+    origin_ns: int = 0
+    faults: tuple[FaultRecord, ...] = ()
+    election_ms: int = 300
+    """The longest election time-out of a node."""
+
+
+class Checker(Protocol):
+    """A check. Its result depends only on its arguments and the trace files."""
+
+    @property
+    def name(self) -> str:
+        """Its name in results and workloads."""
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+        """Checks the data.
+
+        UsageError is the only exception that it raises, whatever the data contains.
+
+        Raises:
+            UsageError: the history has operations that the check does not understand.
+        """
+
 
 # Names of version 0.1 (docs/compatibility.md).
 TalksInLines = StdioTarget

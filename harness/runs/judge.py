@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from harness.core.checking import Limits
 from harness.core.errors import OutOfTime, UsageError
+from harness.core.protocols import Limits
 from harness.histories.formats import read_history
 from harness.runs.judge_history import judge_history
 from harness.runs.run_checks import Choices, Judged

@@ -17,11 +17,11 @@ from harness.checker.checks.versions import UNCLEAR, VersionCheck
 from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
-from harness.core.checking import Checker, Evidence
 from harness.core.columns import distinct, of_form, samples
 from harness.core.errors import UsageError
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
+from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending, RunRecord
 from harness.core.text_numbers import with_equal_numbers, with_numbers
 from harness.core.values import Value

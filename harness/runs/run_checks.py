@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
-from harness.core.checking import Checker, Evidence, Limits
 from harness.core.errors import UsageError
+from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import CheckResult, Verdict, worst
 

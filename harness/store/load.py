@@ -7,13 +7,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TypeVar
 
-from harness.core.checking import Evidence
 from harness.core.errors import HarnessError, UsageError
 from harness.core.faults import FaultRecord
 from harness.core.native import COMPILED
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
+from harness.core.protocols import Evidence
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
 from harness.core.stored_formats import STORED
 from harness.core.text_numbers import with_equal_numbers

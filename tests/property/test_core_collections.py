@@ -16,8 +16,8 @@ from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
 from harness.checker.search.objects import judge_all
-from harness.core.checking import Limits
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.protocols import Limits
 
 THINGS: dict[str, tuple[str, Callable[[], clients.Thing]]] = {
     "short fifo": ("fifo-queue", partial(Queue, 0)),

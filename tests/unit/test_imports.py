@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import os
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -81,3 +82,14 @@ def test_every_package_is_listed_for_the_wheel() -> None:
         if any(name.endswith(".py") for name in files)
     }
     assert sorted(listed) == sorted(there - {"harness.templates"}), "templates are data files"
+
+
+def test_checking_a_file_loads_no_slow_library(tmp_path: Path) -> None:
+    """Loading takes most of the time for a history of 100,000 operations."""
+    path = tmp_path / "history.txt"
+    path.write_text("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read nil\n")
+    code = "import sys; from harness.cli import main; print(main(sys.argv[1:]), *sys.modules)"
+    printed = subprocess.check_output([sys.executable, "-c", code, "check", path], text=True)
+    exit_code, *loaded = printed.splitlines()[-1].split()
+    assert exit_code == "1"
+    assert {"asyncio", "jinja2", "networkx", "rich", "harness.engine"}.isdisjoint(loaded)

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 
 from harness.checker.checks.results import counted, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import between, of_form
 from harness.core.faults import FaultRecord
 from harness.core.operations import MISMATCH, History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.reachability import reachable
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.verdict import Anomaly, CheckResult

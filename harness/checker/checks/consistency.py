@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, fields, replace
 
 from harness.checker.checks.linearizability import check, explaining, lost_or_wrong
-from harness.core.checking import Evidence, Limits
+from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 
 

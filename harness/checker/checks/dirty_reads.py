@@ -21,9 +21,9 @@ from harness.checker.checks.writes import (
     written_value,
 )
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import samples
 from harness.core.operations import Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
 

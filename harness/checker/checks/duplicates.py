@@ -8,8 +8,8 @@ from __future__ import annotations
 from harness.checker.checks.elements import duplicates
 from harness.checker.checks.grow_only import by_key, growth
 from harness.checker.checks.results import counted, result_of
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import History
+from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 

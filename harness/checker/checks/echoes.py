@@ -5,8 +5,8 @@ from __future__ import annotations
 from harness.checker.checks.grow_only import by_key
 from harness.checker.checks.results import anomaly, counted, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import show
 from harness.core.verdict import CheckResult
 

@@ -18,8 +18,8 @@ from harness.checker.checks.losses import Loss, loss_words, node_of, summed
 from harness.checker.checks.results import anomaly, counted, in_key, of_key, repeated, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import Operation
+from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict

@@ -24,8 +24,8 @@ from harness.checker.checks.stale_reads import delays
 from harness.checker.checks.writes import READS, WRITES, WritesCheck
 from harness.checker.models.registry import ANY, MODELS
 from harness.core import findings
-from harness.core.checking import Checker, Evidence, Limits
 from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
+from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict

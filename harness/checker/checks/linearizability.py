@@ -17,11 +17,11 @@ from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
 from harness.checker.search.objects import Judged, judge, judge_all, returned
-from harness.core.checking import Limits
 from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.findings import INVENTED, LOST_WRITE, STALE_READ, Severity, finding
 from harness.core.operations import History, Operation, Outcome
+from harness.core.protocols import Limits
 from harness.core.values import Value, show
 from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly, CheckResult, Verdict, gravity
 

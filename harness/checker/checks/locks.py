@@ -16,8 +16,8 @@ from harness.checker.checks.grow_only import by_key
 from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import MISMATCH, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 

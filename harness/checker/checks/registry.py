@@ -19,9 +19,9 @@ from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.checker.invariants.checks import INVARIANTS
-from harness.core.checking import Checker, Evidence, Limits
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import History
+from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.verdict import LEVELS, LINEARIZABLE, CheckResult
 
 

@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 
 from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import Columns, by_key, of_form
 from harness.core.operations import CHANGES, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Anomaly, CheckResult
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from harness.checker.checks.results import anomaly, counted, of_key, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import READS, History, Operation
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult
 

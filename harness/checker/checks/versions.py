@@ -23,8 +23,8 @@ from typing import NamedTuple
 from harness.checker.checks.conditions import ignored_conditions
 from harness.checker.checks.results import anomaly, counted, in_key, of_key, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import Operation, Outcome, Versions
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from harness.checker.checks.results import anomaly, counted, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import FOREVER, between, of_form
 from harness.core.operations import Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.reachability import Isolation, isolations
 from harness.core.units import MILLISECOND, show_ms
 from harness.core.verdict import Anomaly, CheckResult

@@ -16,9 +16,9 @@ from collections.abc import Mapping, Sequence
 from harness.checker.checks.losses import Loss, last_reads, node_of, summed
 from harness.checker.checks.results import anomaly, counted, of_key, result_of
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import between, by_key, distinct, having, of_form, samples
 from harness.core.operations import Operation, Outcome, written
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult, Verdict
 

@@ -29,9 +29,9 @@ from harness.checker.explain.circumstances import (
 from harness.checker.explain.durability import DAMAGE, crashes_of_all
 from harness.core import causes as ids
 from harness.core import findings
-from harness.core.checking import Evidence, Limits
 from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import Value

@@ -20,9 +20,9 @@ from harness.checker.explain.possible_states import (
 )
 from harness.checker.models.model import Model, State, no_traffic
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.checking import Limits
 from harness.core.columns import having
 from harness.core.operations import Operation
+from harness.core.protocols import Limits
 from harness.core.units import show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly

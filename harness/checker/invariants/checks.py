@@ -12,10 +12,10 @@ from harness.checker.checks.results import counted, listed, sentence_of
 from harness.checker.invariants.invariant import Violation
 from harness.checker.invariants.watch import InvariantMonitor
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.checking import Evidence, Limits
 from harness.core.findings import finding
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.traces import Decoder, TraceDamage, merged
 from harness.core.values import Value
 from harness.core.verdict import REPEATED, Anomaly, CheckResult, Moment, Verdict

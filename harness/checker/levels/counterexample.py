@@ -25,9 +25,9 @@ from harness.checker.models.model import Model
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem, partition, to_problem
-from harness.core.checking import Limits
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import History, Operation
+from harness.core.protocols import Limits
 from harness.core.values import Value, show
 from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly
 

@@ -11,8 +11,8 @@ from harness.checker.levels.decide import Suspects, violation
 from harness.checker.levels.prepared import prepare
 from harness.checker.models.model import Model
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.checking import Limits
 from harness.core.operations import Operation
+from harness.core.protocols import Limits
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Strength, Verdict
 
 R = TypeVar("R", bound=CheckResult)

@@ -7,7 +7,7 @@ import resource
 import sys
 import time
 
-from harness.core.checking import Limits
+from harness.core.protocols import Limits
 
 _STATM = "/proc/self/statm"
 _PAGE = resource.getpagesize()

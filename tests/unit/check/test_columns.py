@@ -19,9 +19,9 @@ from harness.checker.models.model import Refused
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.objects import judge_all
 from harness.core import columns
-from harness.core.checking import Evidence, Limits
 from harness.core.columns import Columns, as_columns
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.values import Record
 from harness.core.verdict import Verdict
 from harness.reports.model import build

@@ -14,8 +14,8 @@ from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.explain import excerpt
 from harness.checker.explain.minimize import fails_at
 from harness.checker.search.limits import Budget
-from harness.core.checking import Evidence, Limits
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome, written
+from harness.core.protocols import Evidence, Limits
 
 
 def long_history(rng, length=600):
