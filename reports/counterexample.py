@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.core.columns import between, having
+from harness.core.columns import between, distinct, having, of_form, samples
 from harness.core.faults import FaultRecord
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
@@ -171,17 +171,11 @@ def lacking(record: RunRecord, read: Operation) -> int:
     if not isinstance(read.result, tuple):
         return 0
     calls = having(record.history.operations, "key", [read.call.key])
-    if {it.call.f for it in calls} - {"add", "append", "read"}:
+    if {it.call.f for it in samples(calls)} - {"add", "append", "read"}:
         return 0
-    before = {
-        it.call.value
-        for it in calls
-        if it.end is not None
-        and it.end < read.start
-        and it.outcome is Outcome.OK
-        and it.call.f != "read"
-    }
-    return len(before - {*read.result})
+    done = of_form(calls, lambda it: it.outcome is Outcome.OK and it.call.f != "read")
+    missed = having(between(done, "end", high=read.start - 1), "written", read.result, not_=True)
+    return len(distinct(missed, "written"))
 
 
 def overlaps(fault: FaultRecord, start: int, end: int) -> bool:

@@ -24,6 +24,7 @@ from harness.checker.checks.stale_reads import delays
 from harness.checker.checks.writes import READS, WRITES, WritesCheck
 from harness.checker.models.registry import ANY, MODELS
 from harness.core import findings
+from harness.core.columns import samples
 from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.units import SECOND
@@ -128,7 +129,10 @@ def _with_anomalies(
 
 def _counted(evidence: Evidence, limits: Limits) -> Iterator[CheckResult]:
     called = evidence.history.called().keys()
+    lists = any(isinstance(it.result, tuple) for it in samples(evidence.history.operations))
     for checker, functions in _COUNTING:
+        if lists and isinstance(checker, CounterCheck):
+            continue  # It would take long to find out that this is a set.
         if called <= functions and evidence.model in _COUNTED:
             yield checker.check(evidence, limits)
 

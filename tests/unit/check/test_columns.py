@@ -74,7 +74,7 @@ def test_columns_answer_like_lists(seed):
             yield columns.between(operations, "start", low, high), delays(operations)
             yield columns.between(operations, "end", high=high)
             yield columns.called_within(operations, [(high, None), (low, high), (2, low + 2)])
-            yield as_sessions({**columns.by_key(operations)}, operations)
+            yield as_sessions(dict(columns.by_key(operations).items()), operations)
             yield RevisionCheck().check(Evidence(history), Limits())
             for field in ("index", "key", "written", "result"):
                 values = [0, 2, 9] if field == "index" else wanted
