@@ -56,7 +56,7 @@ class Recording:
 
     Attributes:
         sample: a file with one operation of each form, and with all events of the nemesis.
-        foreign_texts: all texts that are not ASCII, one on each line.
+        special_texts: all keywords and all texts that are not ASCII, one on each line.
         names: the names of all fields.
         times: the lowest and the highest time.
         float_times: whether a time has a decimal point or an exponent.
@@ -68,7 +68,7 @@ class Recording:
     """
 
     sample: bytes
-    foreign_texts: str
+    special_texts: str
     names: list[str]
     times: tuple[float, float] | None
     float_times: bool

@@ -17,8 +17,9 @@ import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
-from harness.core.columns import Columns
+from harness.core import columns
 from harness.core.errors import HarnessError
 from harness.histories.formats import read_history, read_in_python
 from harness.histories.source import read_bytes
@@ -78,7 +79,7 @@ def random_events(rng):
         return rng.choice([0, 0, 0, usual])
 
     pool, functions = rng.choice(POOLS), rng.choice(FUNCTIONS)
-    keys = rng.choice([[0, 1, 2], ["x", "y"], [1, "1", True]])
+    keys = rng.choice([[0, 1, 2], ["x", "y"], [1, "1", True], [Raw("1N", "1.0"), 2]])
     keyed = rng.choice(["", "", "field", "pair", "pair"])
     names = rng.choice([*[[0, 1, 2]] * 6, ["a", "b", ":a"], [0, "b", 10**6], ["0", "1", "2"]])
     now, tick = rng.choice(CLOCKS)
@@ -86,6 +87,7 @@ def random_events(rng):
     timed, indexed, nodes = rng.random() < 0.7, rng.random() < 0.5, rng.random() < 0.3
     odd, sloppy, nemesis, wrong = chance(0.03), chance(0.04), chance(0.1), chance(0.2)
     extra, renames, fills = rng.choice([*[None] * 30, *FIELDS]), rng.random() < 0.7, chance(1)
+    flat = keyed == "pair" and rng.random() < 0.2
     events: list[Any] = []
     pending: dict[Any, Any] = {}
     held: dict[Any, Any] = {}
@@ -107,6 +109,8 @@ def random_events(rng):
         events.append(event)
 
     def of_client(process, kind, f, key, content):
+        if f == "cas" and flat and kind == "invoke" and isinstance(content, list):
+            return {"process": process, "type": kind, "f": keyword(f), "value": [key, *content]}
         content = [key, content] if keyed == "pair" and rng.random() >= sloppy else content
         event = {"process": process, "type": keyword(kind), "f": keyword(f), "value": content}
         return event | ({"key": key} if keyed == "field" else {})
@@ -187,8 +191,9 @@ def random_file(rng):
             text = "".join(f"{head}{blank.join(row)}\n" for row in rows)
     raw = text.encode()
     at = rng.randrange(len(raw))
-    damage = rng.choice([b"", *(bytes([it]) for it in b' \n,:;"\\#[]{}(0-.e\xff\x00')])
+    damage = rng.choice([b"", *(bytes([it]) for it in b' \n\r,:;"\\#[]{}(0-.e\xff\x00')])
     changes = [raw[:at], raw[:at] + damage + raw[at + rng.randrange(2) :], b"\xef\xbb\xbf" + raw]
+    changes.append(changes[rng.randrange(1, 3)].replace(b"\n", rng.choice([b"\r", b"\r\n"])))
     return rng.choice([*changes, changes[1], *[raw] * 12])
 
 
@@ -199,8 +204,8 @@ def _read(read):
     except HarnessError as error:
         return None, str(error)
     history = recorded.history
-    untied = history.untied and [*history.untied.operations]
-    rest = replace(history, operations=(), warnings=tuple(sorted(history.warnings)), untied=None)
+    untied = history.untied and ([*history.untied.operations], history.untied.warnings)
+    rest = replace(history, operations=(), untied=None)
     return recorded, (recorded.format, recorded.header, repr([*history.operations]), untied, rest)
 
 
@@ -209,15 +214,16 @@ def _verdict(path, recorded):
         record = judge_history(path, recorded, Choices()).record
     except HarnessError as error:
         return str(error)
-    return record.ending, sorted(record.history.warnings), record.history.outcomes()
+    return record.ending, record.history.warnings, record.history.outcomes()
 
 
+@patch.object(columns, "SHORT", 0)
 def compare(path, *, verdicts=True):
     """Whether the compiled core has read a file. Raises AssertionError if Python differs."""
     fast, found = _read(lambda: read_history(path))
     slow, wanted = _read(lambda: read_in_python(read_bytes(path), path))
     assert found == wanted, f"{found}\n{wanted}"
-    compiled = fast is not None and isinstance(fast.history.operations, Columns)
+    compiled = fast is not None and isinstance(fast.history.operations, columns.Columns)
     if compiled and verdicts:
         # A new history, because its Python objects would hide mistakes of the columns.
         found, wanted = _verdict(path, read_history(path)), _verdict(path, slow)

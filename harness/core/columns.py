@@ -35,6 +35,8 @@ _FIELDS: Mapping[Field, Callable[[Operation], Value]] = {
     "result": attrgetter("result"),
 }
 _FIRST_CHUNK = 64
+SHORT = 10_000
+"""A file with at most this number of operations is read as a tuple or a list, not as columns."""
 FOREVER = 2**63 - 1
 """A time after all events."""
 
@@ -127,10 +129,41 @@ class Columns(Compact):
         return max((it for it in times if it is not None), default=0)
 
 
+class _Tuple(tuple[Operation, ...]):
+    """A tuple that keeps its columns, so that a check does not have to make them again."""
+
+    columns: Columns
+
+    def __reduce__(self) -> tuple[type, tuple[list[Operation]]]:
+        return tuple, ([*self],)
+
+
+class _List(list[Operation]):
+    """The same for a list."""
+
+    columns: Columns
+
+    def __reduce__(self) -> tuple[type, tuple[list[Operation]]]:
+        return list, ([*self],)
+
+
+def of_file(rows: Rows, kind: type) -> Sequence[Operation]:
+    """All operations of a file. ``kind`` is the type for a short one: ``tuple`` or ``list``."""
+    if len(rows) > SHORT:
+        return Columns(rows)
+    objects = Columns(rows).make(rows)
+    operations = _List(objects) if kind is list else _Tuple(objects)
+    operations.columns = Columns(rows, objects)
+    return operations
+
+
 def as_columns(operations: Sequence[Operation]) -> Columns | None:
     """The operations as columns. None without the compiled core, or if they have unusual values."""
     if isinstance(operations, Columns):
         return operations
+    known: Columns | None = getattr(operations, "columns", None)
+    if known is not None and known.objects == [*operations]:  # A list may have been changed.
+        return known
     rows = None if COMPILED is None else COMPILED.Rows.of(operations)
     return None if rows is None else Columns(rows, operations)
 

@@ -1,9 +1,9 @@
 """Reads long histories quickly with the compiled core, which does not know what events mean.
 
 The core pairs calls with completions, and keeps a *sample* of the file: the text of one operation
-of each form. Operations have the same form if they differ only in values of the same type. The
-reader in Python interprets the sample. Then the core treats each operation as Python has treated
-that of the same form. For example, it takes the key from the same field.
+of each form. docs/native.md says which operations have the same form. The reader in Python
+interprets the sample. Then the core treats each operation as Python has treated that of the same
+form. For example, it takes the key from the same field.
 
 This is right only if Python reads each form in the same way in the sample as in the whole file.
 Some rules depend on all values, such as those for versions. If one of them may apply, or if
@@ -19,7 +19,7 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import TYPE_CHECKING, BinaryIO, Literal, NamedTuple, TypeAlias
 
-from harness.core.columns import Columns, having
+from harness.core.columns import Columns, having, of_file
 from harness.core.errors import FormatError
 from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
@@ -44,6 +44,7 @@ _OF_FORMS = re.compile(
 """Matches the warnings that depend only on the forms, so the sample has them too."""
 _OF_ORDER = re.compile(rf"process .* calls again|{TIED}|{goes_back('times')}")
 """Matches the warnings that depend on the order of all events."""
+_KEYWORD = re.compile(r"^:(.*)", re.MULTILINE)
 
 
 class Plain(NamedTuple):
@@ -98,11 +99,14 @@ def read_plain(
     rows, tied_rows, order, repeats = found
     if own and order == "untimed" and recording.has_nemesis:
         return None  # Its events count in the places of the others.
-    warnings += _order_warnings(recording, Columns(rows), order, own=own)
+    later = (at for at, it in enumerate(warnings) if it.startswith(("values", "processes")))
+    place = len(warnings) if own else next(later, len(warnings))
+    warnings[place:place] = _order_warnings(recording, Columns(rows), order, syntax)
     untied = None
     if tied_rows is not None and syntax == "json" and recording.lacks_index:
-        untied = History(Columns(tied_rows))
-    history = History(Columns(rows), tuple(warnings), order != "untimed")
+        others = tuple(it for it in warnings if not it.startswith((TIED, "times are")))
+        untied = History(of_file(tied_rows, tuple), others)
+    history = History(of_file(rows, list if own else tuple), tuple(warnings), order != "untimed")
     return Plain(replace(history, untied=untied), repeats and syntax == "json")
 
 
@@ -119,8 +123,8 @@ def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
     sample = recording.sample.decode(errors="replace")
     return (
         ESCAPED_ACCENT not in recording.sample
-        and unicodedata.is_normalized("NFC", f"{sample}\n{recording.foreign_texts}")
-        and not may_expire(names, sample)
+        and unicodedata.is_normalized("NFC", f"{sample}\n{recording.special_texts}")
+        and not may_expire([*names, *_KEYWORD.findall(recording.special_texts)], sample)
     )
 
 
@@ -134,12 +138,14 @@ def _needs_all_values(sample: History) -> bool:
 
 
 def _order_warnings(
-    recording: Recording, operations: Columns, order: str, *, own: bool
+    recording: Recording, operations: Columns, order: str, syntax: Syntax
 ) -> Iterator[str]:
+    own = syntax == "jsonl"
     if recording.again is not None and not own:
         process, index, before, count = recording.again
         f = having(operations, "index", [before])[0].call.f
-        yield calls_again(process_of(process), index, f, before, count)
+        name = process_of(process) if syntax == "json" else str(process).removeprefix(":")
+        yield calls_again(name, index, f, before, count)
     if order == "tied" and not own:
         yield TIED
     if order == "unsorted":

@@ -44,6 +44,8 @@ _SYNTAX: Mapping[str, Syntax] = {
 """The formats of other tools that the compiled core reads, each with its syntax."""
 _HEAD_BYTES = 4096
 """The compiled core gets a file only if this much of it shows the syntax."""
+_KEPT_BYTES = 1 << 25
+"""A larger file is not kept in memory for the doubts, but read again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,15 +113,18 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     plain = syntax and read_plain(file, syntax, interpret, prefix)
     if plain is None or _SYNTAX.get((known := sample[0].format).partition(":")[0]) != syntax:
         return None
-    content = file.getvalue() if plain.repeats and isinstance(file, BytesIO) else None
+    # The text matters for the doubts only if it has equal lines.
+    source: bytes | Path = b""
+    if plain.repeats:
+        large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
+        file.seek(0)
+        source = path.resolve() if large else file.read()
+    return Recorded(known, Header(), plain.history, partial(_doubts, source, known, plain.history))
 
-    def readings() -> Iterable[Doubt]:
-        # The text matters only if it has equal lines.
-        raw = (content or read_bytes(path)) if plain.repeats else b""
-        whole = Text(as_utf8(raw).decode(), str(path))
-        return doubts(whole, known, plain.history, partial(_read, format=known))
 
-    return Recorded(known, Header(), plain.history, readings)
+def _doubts(source: bytes | Path, format: str, history: History) -> Iterable[Doubt]:
+    raw = read_bytes(source) if isinstance(source, Path) else source
+    return doubts(Text(as_utf8(raw).decode(), ""), format, history, partial(_read, format=format))
 
 
 def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:

@@ -73,7 +73,7 @@ def unknown_initial(make: Callable[[State], Model], usual: State, candidates: Ca
         yield from map(make, own)
 
     unknown = replace(model, initial_states=alternatives)
-    object.__setattr__(unknown, "builtin", model.builtin)
+    object.__setattr__(unknown, "_builtin", model.builtin)
     return unknown
 
 

@@ -7,7 +7,7 @@ other functions make the search faster (:class:`Shape`, ``project``) or the expl
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Sequence, Set
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar, cast
 
@@ -210,8 +210,17 @@ class Builtin(NamedTuple):
     nil_number: int = 0
 
 
+class _MaybeBuiltIn:
+    __slots__ = ("_builtin",)
+
+    @property
+    def builtin(self) -> Builtin | None:
+        """Set by :func:`built_in`. A copy has none, because the core would not know its changes."""
+        return getattr(self, "_builtin", None)
+
+
 @dataclass(frozen=True, slots=True)
-class Model:
+class Model(_MaybeBuiltIn):
     """A sequential object.
 
     Attributes:
@@ -242,8 +251,6 @@ class Model:
         monitor: a fast algorithm that decides whether there is a legal order, for histories in
             which every value is unique. See :mod:`harness.checker.search.monitors`. Models that
             only have reads, writes and compare-and-set do not need one.
-        builtin: set by :func:`built_in`. A changed copy of a model has none, because the compiled
-            core would not know the change.
     """
 
     name: str
@@ -262,13 +269,12 @@ class Model:
     answer: Callable[[State], Sequence[str]] | None = None
     monitor: Callable[[Problem], Decide | None] | None = None
     initial_states: Callable[[Sequence[Operation]], Iterator[Model]] | None = None
-    builtin: Builtin | None = field(default=None, init=False, repr=False, compare=False)
 
 
 def built_in(model: Model, kind: str, initial: State, **options: Any) -> Model:
     """Declares that the compiled core has a new model. The arguments are of :class:`Builtin`."""
     builtin = Builtin(kind, ... if initial is UNSEEN else initial, (*model.functions,), **options)
-    object.__setattr__(model, "builtin", builtin)
+    object.__setattr__(model, "_builtin", builtin)
     return model
 
 

@@ -222,10 +222,10 @@ impl Values {
         self.list(value).is_some_and(|it| it.nested)
     }
 
-    /// All texts that are not ASCII.
-    pub fn foreign_texts(&self) -> impl Iterator<Item = &[u8]> {
+    /// All keywords, and all texts that are not ASCII.
+    pub fn special_texts(&self) -> impl Iterator<Item = &[u8]> {
         (0..self.entries.len() as Value).filter_map(|it| match self.get(it) {
-            Data::Text(text) if !text.is_ascii() => Some(text),
+            Data::Text(text) if !text.is_ascii() || text.starts_with(b":") => Some(text),
             _ => None,
         })
     }

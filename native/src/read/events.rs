@@ -139,7 +139,12 @@ fn before_event(
     loop {
         match (scanner.blanks(), *brackets) {
             (None, _) => return (closed || brackets.is_none()).then_some(false),
-            (Some(b';'), _) if !scanner.json => drop(scanner.skip(|it| it != b'\n' && it < 128)),
+            (Some(b';'), _) if !scanner.json => {
+                // Python looks for keywords in comments too, and may end lines at a single `\r`.
+                let comment = scanner.skip(|it| it != b'\n');
+                let comment = comment.strip_suffix(b"\r").unwrap_or(comment);
+                comment.iter().all(|it| it.is_ascii() && !b":\r".contains(it)).then_some(())?;
+            }
             _ if closed => return None,
             (Some(b'{' | b'#'), _) => return Some(true),
             (Some(b','), Some(_)) => scanner.at += 1,
@@ -232,14 +237,16 @@ fn finished(scanner: &mut Scanner, mut event: Event, begin: usize) -> Option<Fou
 
 /// Reads a line of Jepsen's log.
 fn line(scanner: &mut Scanner, head: &[u8]) -> Option<Found> {
-    let is_blank = |it| it == b' ' || it == b'\t' || it == b'\r';
-    scanner.skip(|it| it == b'\n' || it == b'\r');
+    let is_blank = |it| it == b' ' || it == b'\t';
+    while scanner.take(b'\n')
+        || (scanner.text[scanner.at..].starts_with(b"\r\n") && scanner.take(b'\r'))
+    {}
     let begin = scanner.at;
     let text = scanner.skip(|it| it != b'\n');
     if scanner.peek().is_none() {
         return text.is_empty().then_some(Found::End);
     }
-    let end = scanner.at;
+    let end = scanner.at - usize::from(text.ends_with(b"\r"));
     scanner.at = begin + text.starts_with(head).then_some(head.len())?;
     let mut event = Event::default();
     for slot in [&mut event.process, &mut event.kind, &mut event.f, &mut event.value] {

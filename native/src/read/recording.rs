@@ -196,7 +196,7 @@ pub struct Recording {
     #[pyo3(get)]
     sample: Py<PyBytes>,
     #[pyo3(get)]
-    foreign_texts: String,
+    special_texts: String,
     #[pyo3(get)]
     names: Vec<String>,
     #[pyo3(get)]
@@ -246,10 +246,10 @@ impl Recording {
             let process = object_of(py, &values, pairs.process[call])?.unbind();
             Ok((process, pairs.index[call], pairs.index[before], count))
         });
-        let foreign_texts = values.foreign_texts().collect::<Vec<_>>().join(&b'\n');
+        let special_texts = values.special_texts().collect::<Vec<_>>().join(&b'\n');
         Ok(Some(Recording {
             sample: PyBytes::new(py, &sample).unbind(),
-            foreign_texts: String::from_utf8_lossy(&foreign_texts).into_owned(),
+            special_texts: String::from_utf8_lossy(&special_texts).into_owned(),
             names: names.of(pairing.fields),
             times,
             float_times,

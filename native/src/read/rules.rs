@@ -32,7 +32,16 @@ fn learn(pairs: &Pairs, row: usize, made: &Operation, values: &Values) -> Option
             || [form.reason, pairs.event_forms[it as usize].error] != [NIL; 2]
             || matches!(values.get(pairs.answer[row]), Data::Bool(_))
     });
+    // A value that Python has converted or put together can be equal to a source only by chance.
+    let (key, called, answer) = (pairs.key[row], pairs.called[row], pairs.answer[row]);
+    let ignores_answer = made.result == NIL && (made.key == NIL || [key, called] != [NIL; 2]);
+    let is_taken_as_it_is = !values.is_unusual(key)
+        && !values.is_unusual(called)
+        && (!values.is_unusual(answer) || ignores_answer)
+        && (!matches!(values.get(called), Data::List([_, _, _]))
+            || [NIL, called].contains(&made.value));
     let same = same_error
+        && is_taken_as_it_is
         && (!call.has_index || made.index == pairs.index[row])
         && (call.process != NIL || made.process == pairs.process[row])
         && made.position == pairs.position.get(row).copied().unwrap_or(NEVER)

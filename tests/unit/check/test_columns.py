@@ -199,3 +199,11 @@ def test_a_refused_call_with_a_wrong_argument_is_ignored():
     ]
     result = check(History(operations), "cas-register:initial=any")
     assert [it.culprit for it in result.anomalies] == [2]
+
+
+def test_a_list_from_a_file_may_be_changed_before_it_is_checked():
+    write = Operation(0, 0, Call("write", None, 1), Outcome.OK, 0, 1)
+    operations = columns.of_file(without_objects([write]).rows, list)
+    assert isinstance(operations, list)
+    operations.append(Operation(1, 0, Call("read"), Outcome.OK, 2, 3, 2))
+    assert check(History(operations), "register").verdict is Verdict.INVALID

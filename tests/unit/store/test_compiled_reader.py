@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import gzip
 import io
+import pickle
 import random
 import tarfile
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from harness.histories.compiled_reader import read_plain
-from harness.histories.formats import read_in_python
+from harness.histories.formats import read_history, read_in_python
 from tests.fuzz_reader import compare, random_file
 from tests.toolchain import need_native
 
@@ -65,10 +67,26 @@ def test_the_core_reads_usual_files(tmp_path, text, saved):
         EDN.replace("-1.5", "[1 2]"),
         EDN.replace("-1.5", '"e\u0301\\n"'),
         EDN[:-9],
+        EDN.replace("\n", "\r"),
+        EDN.replace("a comment", ":ttl 5"),
+        "".join(
+            f"{{:process 0 :type {it} :f :write :key 1N :value 1}}" for it in (":invoke", ":ok")
+        ),
         JSON.replace("latency_ms", "bucket"),
         JSON.replace('"b"', "0"),
     ],
-    ids=["versions", "expiry", "pairs", "accents", "cut off", "other field", "names and numbers"],
+    ids=[
+        "versions",
+        "expiry",
+        "pairs",
+        "accents",
+        "cut off",
+        "old Mac",
+        "comment",
+        "converted key",
+        "other field",
+        "names and numbers",
+    ],
 )
 def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
     (path := tmp_path / "history").write_text(text)
@@ -90,6 +108,14 @@ def test_histories_of_runs(tmp_path):
         archive.extractall(tmp_path, filter="data")
     paths = sorted(tmp_path.rglob("history.jsonl"))
     assert sum(compare(it, verdicts=False) for it in paths) > len(paths) / 2
+
+
+@pytest.mark.parametrize("text", [EDN, JSON])
+def test_a_short_history_works_with_pickle_and_asdict(tmp_path, text):
+    (path := tmp_path / "history").write_text(text)
+    recorded = read_history(path)
+    assert pickle.loads(pickle.dumps(recorded)) == recorded
+    assert asdict(recorded.history) == asdict(read_in_python(text.encode(), path).history)
 
 
 class Trickle(io.BytesIO):
