@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from typing import cast
 
 from harness.checker import check, parse_model, verify_witness
+from harness.checker.checks.stale_reads import delays
 from harness.checker.models.model import (
     Action,
     Choice,
@@ -663,6 +664,8 @@ def wrong_longest_order(
         if operation is not culprit
     )
     missing = {item.index for item in part if _before(item, last) and model.action(item)} - {*order}
+    if anomaly.kind == "stale read":  # The worst one is explained, without the others.
+        missing -= delays(history.operations).keys()
     if missing:
         return f"the longest legal order leaves out {sorted(missing)}"
     chosen = [next(item for item in part if item.index == index) for index in order]

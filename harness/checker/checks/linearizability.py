@@ -61,7 +61,8 @@ class Linearizability(CheckResult):
             operations that returned, and the unanswered ones that must have taken effect.
             ``verify_witness`` verifies it without the search.
         partial: for each key that is explained in full, the longest legal order of the operations
-            before the one that cannot be linearized.
+            before the one that cannot be linearized. If that is a stale read, the order has no
+            other stale reads.
         assumed: key → the initial state that the check assumed, if it is not the usual one. This is
             possible only for keys whose initial state is unknown.
         history: the history that was checked.
@@ -254,6 +255,11 @@ def _stale_reads(judged: Sequence[Judged], model: Model) -> Mapping[int, int]:
             reads = having(item.operations, "index", stale.keys())
             for read in of_form(reads, lambda it: not _is_answered(model.action(it))):
                 del stale[read.index]
+            # If the initial value is written again, a read of it may have either source.
+            initial = [cast("Value", (item.assumed or model).init)]
+            if stale and initial != [None] and having(item.operations, "written", initial):
+                for read in having(reads, "result", initial):
+                    stale.pop(read.index, None)
             final = stale and any(it.final for it in samples(item.operations))
             lost = losses({None: ending(item.operations)}) if final else ()
             if all(it.anomaly.kind != LOST_WRITE for it in lost):

@@ -207,3 +207,14 @@ def test_a_list_from_a_file_may_be_changed_before_it_is_checked():
     assert isinstance(operations, list)
     operations.append(Operation(1, 0, Call("read"), Outcome.OK, 2, 3, 2))
     assert check(History(operations), "register").verdict is Verdict.INVALID
+
+
+def test_a_read_of_the_initial_value_is_not_blamed_after_it_was_written_again():
+    calls = [("read", 0), ("write", 2), ("write", 3), ("read", 2), ("write", 0), ("read", 0)]
+    operations = [
+        Operation(at, 0, Call(f, None, it), Outcome.OK, 2 * at, 2 * at + 1)
+        if f == "write"
+        else Operation(at, 0, Call(f), Outcome.OK, 2 * at, 2 * at + 1, it)
+        for at, (f, it) in enumerate(calls)
+    ]
+    assert [it.culprit for it in check(History(operations), "register:initial=0").anomalies] == [3]
