@@ -27,7 +27,7 @@ from harness.checker.models.model import (
     any_state,
     no_shape,
 )
-from harness.checker.search import native
+from harness.checker.search import native, objects
 from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
@@ -547,7 +547,11 @@ def disagreement(history: History, model: Model) -> str | None:
             return f"{engine}: {wrong}"
     if len(set(culprits)) > 1:
         return "the engines report different operations"
-    return wrong_method(history, model, culprits[0] if culprits else None)
+    # The anomaly may be about a later stale read.
+    first = objects.judge(None, history.operations, model, Budget(Limits())).culprit
+    if first is not None and first.index not in (*culprits, *delays(history.operations)):
+        return "the anomaly is not about the first violation"
+    return wrong_method(history, model, first and first.index)
 
 
 def wrong_method(history: History, model: Model, culprit: int | None) -> str | None:
