@@ -551,7 +551,7 @@ def disagreement(history: History, model: Model) -> str | None:
     first = objects.judge(None, history.operations, model, Budget(Limits())).culprit
     if first is not None and first.index not in (*culprits, *delays(history.operations)):
         return "the anomaly is not about the first violation"
-    return wrong_method(history, model, first and first.index)
+    return wrong_method(history, model, None if first is None else first.index)
 
 
 def wrong_method(history: History, model: Model, culprit: int | None) -> str | None:
