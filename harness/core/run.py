@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.core.explanation import Explanation
 from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import MachineClock, uncertainty_ns
 from harness.core.operations import History
@@ -143,6 +144,7 @@ class RunRecord:
         phases: the phases in order, without the tear-down.
         interrupted: whether the user ended the run. Then the harness makes no further runs.
         machine_clocks: the clock of each node that ran on another machine.
+        explanation: the result of ``harness explain``, if it was run.
     """
 
     folder: Path
@@ -164,6 +166,7 @@ class RunRecord:
     phases: tuple[PhaseSpan, ...] = ()
     interrupted: bool = False
     machine_clocks: Mapping[str, MachineClock] = field(default_factory=dict)
+    explanation: Explanation | None = None
 
     @property
     def uncertainty_ns(self) -> int:

@@ -69,6 +69,7 @@ STORED = {
     "faults.jsonl": StoredFormat(),
     "samples.jsonl": StoredFormat(),
     "verdict.json": StoredFormat(),
+    "explanation.json": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),
     "clock-readings.jsonl": StoredFormat(),
     "results.sqlite": StoredFormat(2, {1: _add_causes}),

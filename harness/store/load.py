@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from harness.core.errors import HarnessError, UsageError
+from harness.core.explanation import Explanation
 from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
 from harness.core.native import COMPILED
@@ -24,6 +25,7 @@ from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.source import opened
 from harness.store.codec import parse
 from harness.store.layout import (
+    EXPLANATION,
     FAULTS,
     HISTORY,
     LOG,
@@ -96,6 +98,7 @@ def load_run(folder: Path) -> RunRecord:
         model=header.model,
         phases=_phases(meta, duration_ns),
         machine_clocks=machines,
+        explanation=_read(folder / EXPLANATION, Explanation),
     )
 
 
