@@ -27,6 +27,7 @@ from harness.target.events import (
     RoleChanged,
     Send,
     Unreachable,
+    Write,
 )
 from harness.target.http import RequestError, route
 from harness.target.node import Node, NodeConfig
@@ -85,6 +86,7 @@ class Driver:
         trace.boot(boot, self.node.state_machine.fingerprint, self.bugs, members)
         self._events: list[Event] = []
         self._clients: dict[int, Respond] = {}
+        self._commands: dict[int, bytes] = {}
         self._requests = 0
         self._leader: str | None = None
 
@@ -175,6 +177,11 @@ class Driver:
         now = host.monotonic_ms()
         events, self._events = self._events, []
         try:
+            for event in events:
+                if type(event) is Received:
+                    self._trace.received(event.sender, event.message)
+                elif type(event) is Write:
+                    self._commands[event.ref] = event.command
             self.carry_out(node.handle(now, events))
         except Exception as error:
             # The disk failed, or an assertion did. The state in memory cannot be trusted any more.
@@ -201,6 +208,8 @@ class Driver:
                 case Send():
                     messages.append((effect.to, effect.message))
                 case Reply():
+                    if command := self._commands.pop(effect.ref, None):
+                        trace.answered(command, effect.answer)
                     self._answer(self._clients.pop(effect.ref), effect.answer)
                 case Save():
                     saves.append(effect)
@@ -210,6 +219,8 @@ class Driver:
                 case _:
                     trace.happened(effect)
         if messages:
+            for to, message in messages:
+                trace.sent(to, message)
             host.send(messages, frame)
         leader = self.node.raft.leader
         if leader != self._leader:

@@ -8,15 +8,75 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from typing import TextIO, TypeAlias
+from functools import cache
+from typing import Any, TextIO, TypeAlias
+from zlib import crc32
 
-from harness.target.events import Acknowledged, Applied, Committed, Configured, RoleChanged
+from harness.target.events import (
+    Acknowledged,
+    Answer,
+    Applied,
+    Committed,
+    Configured,
+    Forward,
+    ForwardReply,
+    PeerMessage,
+    RoleChanged,
+)
 from harness.target.node import Boot
 from harness.target.raft.membership import Configuration
-from harness.target.raft.messages import checksums, runs
+from harness.target.raft.messages import (
+    COMMAND,
+    Append,
+    AppendReply,
+    InstallSnapshot,
+    ReadReply,
+    ReadRequest,
+    RequestVote,
+    SnapshotReply,
+    TimeoutNow,
+    VoteReply,
+    checksums,
+    runs,
+)
 from harness.target.raft.ready import Save
 
 Traced: TypeAlias = Acknowledged | Applied | Committed | Configured | RoleChanged
+
+_FLAG = ("false", "true")
+_FIELDS: dict[type, Callable[[Any], str]] = {
+    Append: lambda it: (
+        f'"append","term":{it.term},"prev":{it.prev_index},"prev_term":{it.prev_term},'
+        f'"entries":{len(it.entries)},"commit":{it.commit},"round":{it.round}'
+    ),
+    AppendReply: lambda it: (
+        f'"append-ok","term":{it.term},"index":{it.match},"round":{it.round}'
+        if it.ok
+        else f'"append-no","term":{it.term},"prev":{it.prev},"index":{it.match}'
+    ),
+    RequestVote: lambda it: (
+        f'"vote","term":{it.term},"last":{it.last_index},"last_term":{it.last_term},'
+        f'"pre":{_FLAG[it.pre]},"transfer":{_FLAG[it.transfer]}'
+    ),
+    VoteReply: lambda it: (
+        f'"vote-{"ok" if it.granted else "no"}","term":{it.term},"pre":{_FLAG[it.pre]}'
+    ),
+    InstallSnapshot: lambda it: (
+        f'"snapshot","term":{it.term},"index":{it.index},"last_term":{it.snapshot_term},'
+        f'"offset":{it.offset},"bytes":{len(it.data)},"done":{_FLAG[it.done]}'
+    ),
+    SnapshotReply: lambda it: (
+        f'"snapshot-ok","term":{it.term},"index":{it.index},"offset":{it.offset}'
+    ),
+    TimeoutNow: lambda it: f'"transfer","term":{it.term}',
+    ReadRequest: lambda it: f'"read","id":{it.context}',
+    ReadReply: lambda it: f'"read-ok","id":{it.context},"index":{it.index}',
+    Forward: lambda it: f'"forward","id":{it.ref},"sum":"{crc32(it.command, COMMAND):08x}"',
+    ForwardReply: lambda it: f'"forward-ok","id":{it.ref}',
+}
+"""The type of a message → a function that returns its kind and fields as JSON."""
+
+_names = cache(json.dumps)
 
 
 class Trace:
@@ -27,6 +87,7 @@ class Trace:
         self._file = file
         self._node = json.dumps(node)
         self._now_ns = now_ns
+        self._message = f',"node":{self._node},"e":"message",'
 
     def _line(self, kind: str, fields: str) -> None:
         line = f'{{"t":{self._now_ns()},"node":{self._node},"e":"{kind}",{fields}}}\n'
@@ -79,6 +140,27 @@ class Trace:
                 self._line("role", f'"role":"{role}","term":{term}')
             case Configured(index, voters):
                 self._line("config", f'"index":{index},"voters":{json.dumps(voters)}')
+
+    def sent(self, to: tuple[str, ...], message: PeerMessage) -> None:
+        """Writes a message just before it is sent."""
+        if fields := _FIELDS.get(type(message)):
+            rest = f'"to":{_names(to)},"kind":{fields(message)}'
+            self._file.write(f'{{"t":{self._now_ns()}{self._message}{rest}}}\n')
+
+    def received(self, sender: str, message: PeerMessage) -> None:
+        """Writes a message just before the node handles it."""
+        if fields := _FIELDS.get(type(message)):
+            rest = f'"from":{_names(sender)},"kind":{fields(message)}'
+            self._file.write(f'{{"t":{self._now_ns()}{self._message}{rest}}}\n')
+
+    def answered(self, command: bytes, answer: Answer) -> None:
+        """Writes the answer to a write of one of this node's clients."""
+        self._line(
+            "message",
+            f'"to":[],"kind":"answer","sum":"{crc32(command, COMMAND):08x}",'
+            f'"index":{answer.index or 0},"error":{_names(answer.error)},'
+            f'"definite":{_FLAG[answer.definite]}',
+        )
 
     def close(self) -> None:
         """Closes the file."""

@@ -145,6 +145,8 @@ class RunRecord:
         interrupted: whether the user ended the run. Then the harness makes no further runs.
         machine_clocks: the clock of each node that ran on another machine.
         explanation: the result of ``harness explain``, if it was run.
+        traces: the trace file of each node that has one.
+        origin_ns: the time in the traces at run time zero.
     """
 
     folder: Path
@@ -167,6 +169,8 @@ class RunRecord:
     interrupted: bool = False
     machine_clocks: Mapping[str, MachineClock] = field(default_factory=dict)
     explanation: Explanation | None = None
+    traces: Mapping[str, Path] = field(default_factory=dict)
+    origin_ns: int = 0
 
     @property
     def uncertainty_ns(self) -> int:

@@ -27,6 +27,14 @@ class Decoder:
 JSON = Decoder(json.loads, (ValueError, RecursionError))
 
 
+_MESSAGE = re.compile(rb'\n\{"t":\d+,"node":"[^"\n]*","e":"message",[^{\n]*\}(?=\n)')
+
+
+def without_messages(trace: bytes) -> bytes:
+    """A trace without its ``message`` lines, which are optional and never change a verdict."""
+    return _MESSAGE.sub(b"", trace)
+
+
 class TraceDamage(ValueError):
     """A trace is damaged, or of a newer version. The message has path, line and cause."""
 
@@ -47,11 +55,15 @@ class TraceLine:
     fields: dict[str, Any]
 
 
-def read_trace(path: Path, decoder: Decoder = JSON) -> Iterator[TraceLine]:
+def read_trace(
+    path: Path, decoder: Decoder = JSON, *, messages: bool = True
+) -> Iterator[TraceLine]:
     """The events of a node's trace in the order of the file.
 
     If a crash cut off a line, the line is left out. The restarted server appends to the same file,
     so its event ``boot`` may follow on the same line. This event is still read.
+
+    Without ``messages``, the reader may skip ``message`` lines to save time.
 
     Raises:
         TraceDamage: a line is not an object with ``t``, ``node`` and ``e``, a time goes back, or a
@@ -62,7 +74,9 @@ def read_trace(path: Path, decoder: Decoder = JSON) -> Iterator[TraceLine]:
     last, version = 0, current.version
     with path.open("rb") as file:
         for number, raw in enumerate(file, start=1):
-            if raw.isspace():
+            # A second brace may begin another event, after a line that was cut off.
+            skipped = not messages and raw.find(b'"e":"message"') > 0 and raw.rfind(b"{") == 0
+            if skipped or raw.isspace():
                 continue
             data = _parse(raw, decoder)
             if data is None:
@@ -113,10 +127,13 @@ def merged(
     traces: Mapping[str, Path],
     decoder: Decoder = JSON,
     clocks: Mapping[str, MachineClock] | None = None,
+    *,
+    messages: bool = True,
 ) -> Iterator[TraceLine]:
     """The events of several nodes in the order of their times.
 
-    ``clocks`` has the clock of each node that ran on another machine.
+    ``clocks`` has the clock of each node that ran on another machine. For ``messages``, see
+    :func:`read_trace`.
 
     If an ``ack`` and other events have the same time, the ``ack`` comes first. The other events may
     have happened after it, so they must not count as earlier.
@@ -125,7 +142,7 @@ def merged(
         TraceDamage: see :func:`read_trace`. Or the rest of a trace is on another machine.
         OSError: a file cannot be read.
     """
-    readers = {node: read_trace(path, decoder) for node, path in traces.items()}
+    readers = {node: read_trace(path, decoder, messages=messages) for node, path in traces.items()}
     for node, clock in (clocks or {}).items():
         if node in readers:
             readers[node] = _corrected(node, readers[node], clock)

@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 
 from harness.core.machine_clocks import READINGS
+from harness.core.traces import without_messages
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
 from harness.store.load import find_traces
 
@@ -19,7 +20,7 @@ def digest(folder: Path) -> str:
 
     In simulation all clocks are simulated, the wall clock too. So two runs of one plan have the
     same digest, on any machine at any time. A missing file counts as an empty one. Sentences about
-    faults are left out.
+    faults are left out. So are the messages in traces, because earlier versions wrote none.
 
     Raises:
         OSError: a file cannot be read.
@@ -32,6 +33,8 @@ def digest(folder: Path) -> str:
         content = path.read_bytes() if path.exists() else b""
         if name == FAULTS:
             content = _SENTENCE.sub(b"", content)
+        elif name.startswith("trace/"):
+            content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.
         whole.update(f"{name} {len(content)}\n".encode())
         whole.update(content)

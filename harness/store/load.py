@@ -75,7 +75,8 @@ def load_run(folder: Path) -> RunRecord:
     nodes = plan.nodes if plan else header.nodes
     origin_ns = meta.origin_monotonic_ns or header.origin_monotonic_ns
     machines = _machine_clocks(folder)
-    roles = roles_from_traces(find_traces(folder), origin_ns, duration_ns, faults, machines)
+    traces = find_traces(folder)
+    roles = roles_from_traces(traces, origin_ns, duration_ns, faults, machines)
     if not roles:
         pairs = ((sample.at_ns, sample.statuses) for sample in samples)
         roles = roles_from_samples(pairs, nodes, duration_ns, faults)
@@ -99,6 +100,8 @@ def load_run(folder: Path) -> RunRecord:
         phases=_phases(meta, duration_ns),
         machine_clocks=machines,
         explanation=_read(folder / EXPLANATION, Explanation),
+        traces=traces,
+        origin_ns=origin_ns,
     )
 
 

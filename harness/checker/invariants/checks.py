@@ -122,7 +122,7 @@ def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
     limit: str | None = None
     try:
         with gc_disabled():
-            for line in merged(evidence.traces, _JSON, evidence.clocks):
+            for line in merged(evidence.traces, _JSON, evidence.clocks, messages=False):
                 watch.line(line)
                 if watch.lines % 1024 == 0:
                     budget.check()
