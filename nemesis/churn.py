@@ -20,7 +20,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import NOT_BACK, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, state_of, until
+from harness.nemesis.faults import REFUSED, give_up_if_late, state_of, until
 from harness.nemesis.kill import KillFault
 from harness.nemesis.partition import PartitionFault
 from harness.nemesis.planner import Draft, Family, log_uniform
@@ -139,14 +139,15 @@ class ChurnFault:
         for number in range(len(self.hows)):
             if len(self._down()) >= self.down:
                 await self._down()[0].return_early()
-            if not await hit_next(context, wait_s, number):
+            if not await hit_next(context, min(wait_s, context.left_s()), number):
                 break
             if number == 0:
                 deadline = loop.time() + LAST_HIT_S - NEXT_WAIT_S
                 wait_s = MESSAGES_WAIT_S if self.messages else NEXT_WAIT_S
-            if loop.time() >= deadline:
+            if loop.time() >= deadline or context.is_late():
                 break
         if not self.hits:
+            give_up_if_late(context, "a leader")
             raise EnvironmentFailure("there was no leader")
         if self.messages and len(self._down()) >= self.down > 1:
             # So that an earlier leader can lead again while the last one is down.

@@ -11,7 +11,7 @@ from typing import Annotated, TypeVar
 
 import msgspec
 
-from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.errors import EnvironmentFailure, HarnessError, LoadOver, UsageError
 from harness.core.faults import NOT_BACK, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader
 
@@ -56,6 +56,34 @@ async def until(
         if bool(answer) is not none or loop.time() >= deadline:
             return answer
         await asyncio.sleep(poll_s)
+
+
+async def wait_to_begin(
+    context: FaultContext,
+    what: str,
+    ask: Callable[[], Awaitable[T]],
+    limit_s: float,
+    poll_s: float = POLL_S,
+) -> T:
+    """Like :func:`until`, for something that a fault needs before it can begin.
+
+    Raises:
+        LoadOver: the load ended first. The message names ``what``, such as ``a leader``.
+    """
+
+    async def in_time() -> T:
+        answer = await ask()
+        if not answer:
+            give_up_if_late(context, what)
+        return answer
+
+    return await until(in_time, limit_s, poll_s)
+
+
+def give_up_if_late(context: FaultContext, what: str) -> None:
+    """Raises LoadOver if there is no time left to wait for ``what``."""
+    if context.is_late():
+        raise LoadOver(f"the load ended while the fault waited for {what}")
 
 
 async def on_all(

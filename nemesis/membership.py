@@ -24,7 +24,18 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import NOT_DONE, Proof
 from harness.core.protocols import FaultContext, HasMembership, Resolved, Variant, harness_files
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import POLL_S, REFUSED, let_go, not_back, state_of, stop, until
+from harness.nemesis.faults import (
+    POLL_S,
+    REFUSED,
+    give_up_if_late,
+    let_go,
+    not_back,
+    on_all,
+    state_of,
+    stop,
+    until,
+    wait_to_begin,
+)
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, ServerFault, count_of
 
@@ -108,7 +119,9 @@ class MembersFault(ServerFault):
             # All requests are sent at once. The system has to make one change after the other.
             self.changed = dict.fromkeys(nodes, "being removed")
             remove = partial(_insist, membership.remove_member, context, deadline)
-            await asyncio.gather(*map(remove, nodes))
+            # No request may still be repeated when the fault is undone.
+            for error in (await on_all(remove, nodes)).values():
+                raise error
             self.changed = dict.fromkeys(nodes, "removed")
         if self.how in ALONE:
             await self._empty(context)
@@ -196,7 +209,7 @@ class RaceFault(ServerFault):
         async def begun() -> bool:
             return bool(self.made)
 
-        if not await until(begun, BEGIN_LIMIT_S, RACE_POLL_S):
+        if not await wait_to_begin(context, "a leader", begun, BEGIN_LIMIT_S, RACE_POLL_S):
             raise EnvironmentFailure("no leader changed the members")
         words = f"two operators remove and add {' and '.join(nodes)}"
         return Resolved(words, {"how": "race", "nodes": nodes})
@@ -224,17 +237,18 @@ class RaceFault(ServerFault):
 
 async def all_vote(context: FaultContext) -> Proof:
     """Changes the members until all nodes vote. If that fails, the proof says what is missing."""
-    state = ""
+    state, done = "", False
 
-    async def complete() -> bool:
-        nonlocal state
+    async def over() -> bool:
+        nonlocal state, done
         try:
             state, done = await _next_step(context)
         except REFUSED as error:
             state, done = str(error) or "no answer", False
-        return done
+        return done or context.is_late()
 
-    if await until(complete, UNDO_LIMIT_S):
+    await until(over, UNDO_LIMIT_S)
+    if done:
         return Proof(True, state)
     nodes = context.cluster.nodes
     gone = [node for node in nodes if await state_of(context, node) == "gone"]
@@ -280,6 +294,8 @@ async def _insist(
         try:
             return await change(context.cluster, node, ask_s)
         except REFUSED as error:
+            if deadline < math.inf:
+                give_up_if_late(context, "a change of the members")
             if asyncio.get_running_loop().time() >= deadline:
                 raise EnvironmentFailure(f"members not changed: {error or 'no answer'}") from error
         await asyncio.sleep(poll_s)

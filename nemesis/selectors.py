@@ -11,7 +11,7 @@ from typing import Literal
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import state_of, until
+from harness.nemesis.faults import state_of, wait_to_begin
 
 DOWN, PAUSED = "down", "paused"
 """The names of two reference counts: for servers kept down, and for servers kept paused."""
@@ -86,7 +86,9 @@ def patience() -> Iterator[float]:
 async def find_leader(context: FaultContext) -> str | None:
     """Waits for a leader. None if there is still none after :data:`LEADER_WAIT_S`."""
     times = patience()
-    return await until(lambda: context.leader(next(times)), LEADER_WAIT_S, 0.1)
+    return await wait_to_begin(
+        context, "a leader", lambda: context.leader(next(times)), LEADER_WAIT_S, 0.1
+    )
 
 
 def bracket(*parts: str, leader: str | None = None) -> str:
@@ -143,7 +145,8 @@ class ServerFault:
             able.update(fit - context.held(claim))
             return bool(able) and (self.who != "leader" or self.leader in able)
 
-        await until(found, LEADER_WAIT_S, 0.1)
+        what = "a leader" if self.who == "leader" else "a server"
+        await wait_to_begin(context, what, found, LEADER_WAIT_S, 0.1)
         # There is no await between the last check and `take`, so no other fault takes these nodes.
         self.nodes = choose(self.who, self.order, self.leader, able)
         if not self.nodes:

@@ -9,7 +9,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import on_all, until
+from harness.nemesis.faults import on_all, wait_to_begin
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, WHO, ServerFault
 
@@ -40,7 +40,7 @@ class SnapshotFault(ServerFault):
             await self._compact(context, self.nodes)
             return bool(self.indices)
 
-        if not await until(compacted, BEGIN_LIMIT_S, 0.1):
+        if not await wait_to_begin(context, "a log to compact", compacted, BEGIN_LIMIT_S, 0.1):
             raise EnvironmentFailure(f"{' '.join(self.nodes)} did not compact the log")
         self.nodes = tuple(self.indices)
         self.leader = self.leader if self.leader in self.nodes else None

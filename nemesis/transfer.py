@@ -10,7 +10,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED
+from harness.nemesis.faults import REFUSED, give_up_if_late
 from harness.nemesis.planner import Draft, Family
 
 ASK_S = 1.0
@@ -45,6 +45,8 @@ class TransferFault:
         deadline = loop.time() + BEGIN_LIMIT_S
         turn = 0
         while len(self.leaders) <= self.moves and loop.time() < deadline:
+            if context.is_late():
+                break
             leader = await context.leading(STATUS_S)
             if leader is not None:
                 self.leaders = self.leaders or [leader]
@@ -60,6 +62,7 @@ class TransferFault:
                     continue
             await asyncio.sleep(POLL_S)
         if len(self.leaders) < 2:
+            give_up_if_late(context, "a transfer")
             raise EnvironmentFailure("no node took over the leadership")
         first, *others = (status.node for status in self.leaders)
         words = f"leadership transferred from {first} to {', then '.join(others)}"

@@ -36,6 +36,10 @@ class NodeFailure(EnvironmentFailure):
     """A node did not start, or ended unexpectedly. The message includes the end of its log."""
 
 
+class LoadOver(EnvironmentFailure):
+    """The load ended while a fault still waited for a leader or a server."""
+
+
 class OutOfTime(HarnessError):
     """The time limit was reached before there was anything to check."""
 

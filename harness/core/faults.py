@@ -65,6 +65,7 @@ class Proof:
 
 
 UNCHECKED = Proof(False, "the run ended before the effect was checked")
+TOO_LATE = Proof(False, "the load ended first", {"too_late": True})
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +108,11 @@ class FaultRecord:
     def is_unchecked(self) -> bool:
         """Whether the run ended during the fault, so that its effect is unknown."""
         return self.bit == UNCHECKED
+
+    @property
+    def is_too_late(self) -> bool:
+        """Whether the load ended while the fault still waited for a leader or a server."""
+        return bool(self.bit.figures.get("too_late"))
 
     @property
     def proven(self) -> bool:

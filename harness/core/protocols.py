@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 import time
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from math import inf
@@ -432,6 +432,12 @@ class FaultContext:
     """What the active faults of the run need, such as servers that must stay down."""
     traffic: Mapping[Link, int] = field(default_factory=dict)
     """The packets on each link shortly before the fault. Empty if they were not counted."""
+    left_s: Callable[[], float] = lambda: inf
+    """How much longer the fault may wait for the system, so that the run ends in time."""
+
+    def is_late(self) -> bool:
+        """Whether the run's time is up, so that the fault must stop waiting for the system."""
+        return self.left_s() <= 0
 
     @property
     def led(self) -> bool:

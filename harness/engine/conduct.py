@@ -261,7 +261,7 @@ async def _load(
     stop = asyncio.Event()
     with first_cause():
         async with asyncio.TaskGroup() as group:
-            faults = injector.run(run.plan.schedule, spec if run.plan.adapts else None)
+            faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)
             nemesis = group.create_task(faults, name="nemesis")
             clients = []
             for thread, node in enumerate(nodes):
@@ -279,7 +279,7 @@ async def _load(
                     route=None if run.simulated else Route(node, run.plan.nodes),
                 )
                 calls = worker.run(
-                    spec.time_limit_s, lambda: not injector.done, stop.is_set, injector.is_avoided
+                    spec.time_limit_s, injector.needs_load, stop.is_set, injector.is_avoided
                 )
                 clients.append(group.create_task(calls, name=f"client {thread}"))
             if watch is not None:

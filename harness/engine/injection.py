@@ -2,7 +2,7 @@
 
 Two faults of the same nemesis never overlap, because a check could not tell which of them caused an
 effect. Plans leave time between them. If undoing the first fault takes longer than planned, the
-second one waits.
+second one waits. It is left out if the load ends meanwhile.
 
 Every fault is undone. Once ``begin`` was called, ``end`` is always called, even after an error or
 Ctrl-C, and never interrupted.
@@ -17,8 +17,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
-from harness.core.errors import HarnessError
-from harness.core.faults import UNCHECKED, FaultRecord, FaultStep, Proof
+from harness.core.errors import HarnessError, LoadOver
+from harness.core.faults import TOO_LATE, UNCHECKED, FaultRecord, FaultStep, Proof
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, ReferenceCounts
@@ -26,6 +26,7 @@ from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
+from harness.engine.overtime import Overtime
 
 BEGIN_LIMIT_S = 60.0
 PROVE_LIMIT_S = 30.0
@@ -62,22 +63,41 @@ class Injector:
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
+    _left_out: list[str] = field(default_factory=list)
+    _in_force: set[str] = field(default_factory=set)
+    _time: Overtime = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._time = Overtime(self.journal.now)
 
     def stop(self) -> None:
         """Ends all active faults early. No further faults begin."""
         self._stop.set()
+        self._time.end_now()
+
+    def needs_load(self) -> bool:
+        """Whether clients must continue after the planned end of the load, for a late fault."""
+        return not self.done and (bool(self._in_force) or self._time.left_s() > 0)
 
     def is_avoided(self, node: str) -> bool:
         """Whether clients must not call this node for now, because of a fault."""
         return any(node in nodes for nodes in self._claims.of(NO_NEW_CALLS).by_fault.values())
 
-    async def run(self, schedule: tuple[FaultStep, ...], adapt_to: RunSpec | None = None) -> None:
+    async def run(
+        self, schedule: tuple[FaultStep, ...], spec: RunSpec | None = None, *, adapts: bool = False
+    ) -> None:
         """Injects all faults. Returns only when they are undone, even if it is cancelled.
 
-        With ``adapt_to``, faults wait for failovers within the time limits of these options.
+        ``spec`` has the time limits. With ``adapts``, faults wait for failovers within them.
         """
+        if spec is not None:
+            self._time.recovery_ns = spec.recovery_timeout_s * SECOND
+            if not adapts:
+                # A plan that was shrunk or written by hand may have faults after its load.
+                ends = [it.at_ns + it.duration_ns for it in schedule]
+                self._time.end_ns = max([spec.time_limit_s * SECOND, *ends])
         try:
-            if adapt_to is None:
+            if spec is None or not adapts:
                 async with asyncio.TaskGroup() as group:
                     for step in schedule:
                         group.create_task(self._in_turn(step), name=step.id)
@@ -85,21 +105,32 @@ class Injector:
                 adaptive = AdaptiveSchedule(
                     self.journal, self.cluster.nodes, self._in_turn, self._pause
                 )
-                await adaptive.run(schedule, adapt_to)
-            # An overlapping fault may have kept others from being undone. It is over, so try again.
-            failed, self._not_undone = self._not_undone, []
-            for fault in failed:
-                await shielded(self._end(*fault))
+                await adaptive.run(schedule, spec)
+            if self._left_out:
+                self.journal.note(f"No time was left for {' '.join(self._left_out)}.")
+            # An overlapping fault may have kept others from being undone. It is over now.
+            self._time.end_now()
+            await self.undo_again()
         finally:
             self.done = True
             if self._begun:
                 self.journal.phase("heal")
 
+    async def undo_again(self) -> None:
+        """Tries again to undo the faults where this has failed. They share one time limit."""
+        failed, self._not_undone = self._not_undone, []
+        for fault in failed:
+            await shielded(self._end(*fault))
+
     async def _in_turn(self, step: FaultStep, hold: Hold | None = None) -> None:
         traffic = await self._traffic(step)
         await self._pause((step.at_ns - self.journal.now()) / 1e9)
         async with self._turns[step.fault.kind]:
-            if not self._stop.is_set():
+            if self._stop.is_set():
+                return
+            if self._time.is_overdue():
+                self._left_out.append(step.id)
+            else:
                 await self._step(step, traffic, hold)
 
     async def _traffic(self, step: FaultStep) -> Mapping[Link, int]:
@@ -134,7 +165,9 @@ class Injector:
 
     async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
-        context = FaultContext(self.cluster, self.target, step.id, self._claims, traffic)
+        context = FaultContext(
+            self.cluster, self.target, step.id, self._claims, traffic, self._time.left_s
+        )
         record = FaultRecord(
             id=step.id,
             kind=step.fault.kind,
@@ -146,24 +179,30 @@ class Injector:
             bit=_NOT_YET,
             healed=_NOT_YET,
         )
+        self._in_force.add(step.id)
         try:
             record = await self._begin(fault, context, record)
             if record.began_ns is not None:
                 if hold is None:
-                    await self._pause(step.duration_ns / 1e9)
+                    await self._pause(self._time.duration_s(step.duration_ns))
                 else:
                     record = await hold(record)
                 record = replace(record, bit=await self._prove(fault, context))
         finally:
+            self._in_force.discard(step.id)
+            self._time.disturb()
+            undoing = replace(context, left_s=self._time.left_to_undo_s)
             # Shielded, because a cancellation must not interrupt the undoing that it causes.
-            await shielded(self._end(fault, context, record))
+            await shielded(self._end(fault, undoing, record))
 
     async def _begin(self, fault: Fault, context: FaultContext, record: FaultRecord) -> FaultRecord:
         try:
             async with asyncio.timeout(self._limit_s(BEGIN_LIMIT_S)):
                 resolved: Resolved = await fault.begin(context)
         except (HarnessError, OSError, TimeoutError) as error:
-            failed = Proof(False, "could not be injected")
+            failed = (
+                TOO_LATE if isinstance(error, LoadOver) else Proof(False, "could not be injected")
+            )
             words = str(error) or f"no answer within {self._limit_s(BEGIN_LIMIT_S):.0f} s"
             record = replace(record, bit=failed, error=f"not injected: {words}")
         else:
@@ -184,6 +223,8 @@ class Injector:
         try:
             async with asyncio.timeout(self._limit_s(PROVE_LIMIT_S)):
                 return await fault.prove(context)
+        except LoadOver:
+            return TOO_LATE
         except (HarnessError, OSError, TimeoutError) as error:
             return Proof(False, f"the effect could not be checked: {error or 'no answer in time'}")
 
@@ -197,7 +238,9 @@ class Injector:
                 False, str(error) or f"no answer within {self._limit_s(END_LIMIT_S):.0f} s"
             )
         trouble = record.error
-        if not healed.holds:
+        if healed.holds:
+            self._time.disturb()
+        else:
             self._not_undone.append((fault, context, record))
             trouble = "; ".join(filter(None, [trouble, f"not undone: {healed.words}"]))
         effect = record.took_effect

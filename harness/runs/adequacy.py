@@ -86,19 +86,22 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
             "be lost. The client must return None if a key has no value"
         )
     asked = record.plan.spec.nemeses if record.plan else ()
-    seen = {fault.kind for fault in record.faults}
+    faults = [fault for fault in record.faults if not fault.is_too_late]
+    seen = {fault.kind for fault in faults}
     for name in asked:
-        if name.partition(":")[0] not in seen:
-            yield f"no {name} fault was injected, because the load was too short"
+        if (kind := name.partition(":")[0]) not in seen:
+            errors = (it.error for it in record.faults if it.kind == kind and it.error)
+            why = next(errors, "the load was too short").removeprefix("not injected: ")
+            yield f"no {name} fault was injected, because {why}"
     doubts = {
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
-        for fault in record.faults
+        for fault in faults
     }
-    failed = [fault for fault in record.faults if doubts[fault.id]]
-    harmless = len(failed) <= MAX_INEFFECTIVE_SHARE * len(record.faults) and all(
+    failed = [fault for fault in faults if doubts[fault.id]]
+    harmless = len(failed) <= MAX_INEFFECTIVE_SHARE * len(faults) and all(
         it.undone for it in failed
     )
-    for fault in record.faults:
+    for fault in faults:
         yield from () if harmless else doubts[fault.id]
         ok = figures.get(f"{fault.id}.ok", 0)
         if fault.began_ns is not None and ok < spec.min_ok_during:
@@ -112,7 +115,7 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     during, ok = figures["during_faults"], figures["ok_during"]
     # Without a majority many systems cannot serve. Such a fault tests which data the servers have
     # afterwards.
-    if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in record.faults):
+    if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in faults):
         if not ok:
             yield "no operation succeeded while a fault was in force"
         elif ok < MIN_OK_SHARE * during:
