@@ -41,6 +41,7 @@ TRAFFIC_S = 0.3
 """How long packets are counted before a fault."""
 
 _NOT_YET = Proof(False, "not checked yet")
+_NOT_INJECTED = Proof(False, "could not be injected")
 
 
 @dataclass(slots=True)
@@ -63,7 +64,7 @@ class Injector:
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
-    _left_out: list[str] = field(default_factory=list)
+    _left_out: int = 0
     _in_force: set[str] = field(default_factory=set)
     _time: Overtime = field(init=False)
 
@@ -107,7 +108,8 @@ class Injector:
                 )
                 await adaptive.run(schedule, spec)
             if self._left_out:
-                self.journal.note(f"No time was left for {' '.join(self._left_out)}.")
+                late = f"{self._left_out} of {len(schedule)} faults"
+                self.journal.note(f"No time was left for {late}, because earlier ones took longer.")
             # An overlapping fault may have kept others from being undone. It is over now.
             self._time.end_now()
             await self.undo_again()
@@ -129,7 +131,7 @@ class Injector:
             if self._stop.is_set():
                 return
             if self._time.is_overdue():
-                self._left_out.append(step.id)
+                self._left_out += 1
             else:
                 await self._step(step, traffic, hold)
 
@@ -200,9 +202,7 @@ class Injector:
             async with asyncio.timeout(self._limit_s(BEGIN_LIMIT_S)):
                 resolved: Resolved = await fault.begin(context)
         except (HarnessError, OSError, TimeoutError) as error:
-            failed = (
-                TOO_LATE if isinstance(error, LoadOver) else Proof(False, "could not be injected")
-            )
+            failed = TOO_LATE if isinstance(error, LoadOver) else _NOT_INJECTED
             words = str(error) or f"no answer within {self._limit_s(BEGIN_LIMIT_S):.0f} s"
             record = replace(record, bit=failed, error=f"not injected: {words}")
         else:
