@@ -82,12 +82,14 @@ class Pace:
         burst: every 16th time, a thread makes this number of calls at once instead of one.
         until_s: the planned end of the load. The load lasts longer if a fault is late. Threads
             without a rate then pause between calls, so that they do not delay the fault further.
+        shift_s: how much later all time slots are.
     """
 
     rate: float
     threads: int
     burst: int = 1
     until_s: float = math.inf
+    shift_s: float = 0.0
     _made: Counter[int] = field(default_factory=Counter, repr=False)
 
     def extra(self, thread: int) -> int:
@@ -102,7 +104,7 @@ class Pace:
         if self.rate <= 0:
             return now_s if now_s < self.until_s else now_s + LATE_S
         period = self.threads / self.rate
-        offset = thread / self.rate
+        offset = thread / self.rate + self.shift_s
         turns = max(0, -int(-(now_s - offset) // period))
         return offset + turns * period
 

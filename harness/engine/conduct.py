@@ -6,7 +6,7 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,10 +47,20 @@ RESTART_CHECKS = 50
 
 
 @dataclass(frozen=True, slots=True)
+class Load:
+    """The controls of a load that is about to begin. The clients end when ``stop`` is set."""
+
+    injector: Injector
+    pace: Pacing
+    stop: asyncio.Event
+
+
+@dataclass(frozen=True, slots=True)
 class PreparedRun:
     """A plan with the runtime, target, workload and nemeses that it names.
 
-    It can be run only once, because the workload keeps its state.
+    It can be run only once, because the workload keeps its state. ``on_load`` is called before the
+    first call and the first fault.
     """
 
     plan: Plan
@@ -58,6 +68,7 @@ class PreparedRun:
     target: Target
     workload: Workload
     nemeses: Mapping[str, Nemesis]
+    on_load: Callable[[Load], None] | None = None
 
     @property
     def simulated(self) -> bool:
@@ -259,6 +270,8 @@ async def _load(
     if by_time and (spec.txn_reads if transacts else "read" in workload.functions):
         pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
     stop = asyncio.Event()
+    if run.on_load is not None:
+        run.on_load(Load(injector, pace, stop))
     with first_cause():
         async with asyncio.TaskGroup() as group:
             faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)

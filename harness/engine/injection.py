@@ -51,6 +51,8 @@ class Injector:
     Attributes:
         records: the record of each fault that has begun or failed, by the fault's id.
         done: whether all faults are over.
+        started: when the injection of each fault started. It may hit a node much later.
+        closed: if this is set, no further fault starts. Active faults end as planned.
     """
 
     cluster: Cluster
@@ -59,6 +61,8 @@ class Injector:
     journal: Journal
     records: dict[str, FaultRecord] = field(default_factory=dict)
     done: bool = False
+    started: dict[str, int] = field(default_factory=dict)
+    closed: bool = False
     _begun: bool = False
     _claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -128,11 +132,12 @@ class Injector:
         traffic = await self._traffic(step)
         await self._pause((step.at_ns - self.journal.now()) / 1e9)
         async with self._turns[step.fault.kind]:
-            if self._stop.is_set():
+            if self._stop.is_set() or self.closed:
                 return
             if self._time.is_overdue():
                 self._left_out += 1
             else:
+                self.started[step.id] = self.journal.now()
                 await self._step(step, traffic, hold)
 
     async def _traffic(self, step: FaultStep) -> Mapping[Link, int]:
