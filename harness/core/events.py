@@ -13,6 +13,7 @@ from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
 from harness.core.record import record
 from harness.core.run import Ending, Noticed
+from harness.core.settings import Settings
 from harness.core.verdict import CheckResult, Verdict
 
 
@@ -54,12 +55,14 @@ class LoadBegan:
     """Clients begin to send requests. This moment is time zero of the run.
 
     ``origin_ns`` is this moment on CLOCK_MONOTONIC. All calls, faults and samples come later.
-    ``model`` and ``checkers`` name the model and the checks for the history.
+    ``model`` and ``checkers`` name the model and the checks for the history. ``settings`` is
+    what the clients ask of the system.
     """
 
     origin_ns: int
     model: str | None = None
     checkers: tuple[str, ...] = ()
+    settings: Settings | None = None
 
 
 @record

@@ -12,6 +12,7 @@ from harness.core.machine_clocks import MachineClock, uncertainty_ns
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
+from harness.core.settings import Settings
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode
 
@@ -147,6 +148,7 @@ class RunRecord:
         explanation: the result of ``harness explain``, if it was run.
         traces: the trace file of each node that has one.
         origin_ns: the time in the traces at run time zero.
+        settings: what the clients asked of the system. None if the harness did not ask.
     """
 
     folder: Path
@@ -171,6 +173,7 @@ class RunRecord:
     explanation: Explanation | None = None
     traces: Mapping[str, Path] = field(default_factory=dict)
     origin_ns: int = 0
+    settings: Settings | None = None
 
     @property
     def uncertainty_ns(self) -> int:

@@ -37,6 +37,7 @@ from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
+from harness.engine.settings import ask_settings
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
@@ -153,8 +154,9 @@ async def conduct(
         await start(cluster, target, plan.spec.ready_timeout_s)
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
+        settings = await ask_settings(target, cluster, simulated=run.simulated)
         injector = Injector(cluster, target, run.nemeses, journal)
-        journal.begin_load(run.workload.model, plan.checkers or run.workload.checkers)
+        journal.begin_load(run.workload.model, plan.checkers or run.workload.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         sampler = asyncio.create_task(_sample(cluster, target, journal), name="sampler")

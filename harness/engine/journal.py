@@ -31,6 +31,7 @@ from harness.core.operations import (
     operation,
 )
 from harness.core.protocols import NodeStatus
+from harness.core.settings import Settings
 
 
 class Journal:
@@ -52,10 +53,15 @@ class Journal:
         self.open: dict[int, Invoke] = {}
         self.operations: list[Operation] = []
 
-    def begin_load(self, model: str | None = None, checkers: tuple[str, ...] = ()) -> None:
+    def begin_load(
+        self,
+        model: str | None = None,
+        checkers: tuple[str, ...] = (),
+        settings: Settings | None = None,
+    ) -> None:
         """Records that the load starts. Times count from this moment."""
         self.origin_ns = self._clock.monotonic_ns()
-        self.publish(LoadBegan(self.origin_ns, model, checkers))
+        self.publish(LoadBegan(self.origin_ns, model, checkers, settings))
 
     def now(self) -> int:
         """The current time, in nanoseconds since the start of the load.

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from harness.core.faults import FaultRecord
 from harness.core.protocols import NodeStatus
 from harness.core.run import Ending, Noticed
+from harness.core.settings import Settings
 from harness.core.verdict import CheckResult
 
 PLAN = "plan.json"
@@ -42,6 +43,7 @@ class Meta:
         origin_monotonic_ns: CLOCK_MONOTONIC at the start of the load. None before the load began.
         duration_ns: how long the run took. None while it runs.
         noticed: the violation that the live checker found, if it found one.
+        settings: what the clients asked of the system. None before the load began.
     """
 
     version: int
@@ -53,6 +55,7 @@ class Meta:
     notes: tuple[str, ...] = ()
     duration_ns: int | None = None
     noticed: Noticed | None = None
+    settings: Settings | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -102,6 +102,7 @@ def load_run(folder: Path) -> RunRecord:
         explanation=_read(folder / EXPLANATION, Explanation),
         traces=traces,
         origin_ns=origin_ns,
+        settings=meta.settings,
     )
 
 

@@ -104,7 +104,11 @@ class RunFolder:
             Phase(it.name, it.at_ns + self._created_ns - origin_ns) for it in self.meta.phases
         )
         self._update(
-            origin_monotonic_ns=origin_ns, model=model, checkers=load.checkers, phases=before
+            origin_monotonic_ns=origin_ns,
+            model=model,
+            checkers=load.checkers,
+            phases=before,
+            settings=load.settings,
         )
         clock = here()
         began = datetime.fromtimestamp(clock.wall_ns() // 1_000_000_000, UTC)

@@ -1,0 +1,153 @@
+"""What the clients ask of the system under test: write concern, retries, versions and so on.
+
+The settings show whether a violation is a bug of the system or the result of a weak setting. They
+come from the user's code, so this module limits their size and hides passwords.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Protocol, runtime_checkable
+
+from harness.core.cluster import Cluster
+
+LIMIT_S = 5.0
+"""How long the harness waits for the settings of a target, and for those of its client."""
+
+MOST = 16
+"""The maximum number of settings in one answer, and of the items in one value."""
+LONGEST_NAME, LONGEST_VALUE = 40, 160
+_LONGEST_SEARCHED = 2000
+"""A longer text is left out, because the search for passwords in it would take too long."""
+_DEEPEST = 3
+
+HIDDEN = "***"
+ADVICE = "Add a method settings() to the {} that returns them as a dict."
+"""How the user can provide the settings. The placeholder is ``client`` or ``target``."""
+
+_SECRET = (
+    r"passw|passphrase|pwd|secret|token|credential|cookie|authorization|signature"
+    r"|(?:api|access|account|auth|private|shared)[\W_]?key"
+    r"|(?:pass|auth|(?<![a-z])pw)(?![a-z])"
+)
+_SECRET_NAME = re.compile(rf"{_SECRET}|^key$", re.IGNORECASE)
+_SECRETS_IN_TEXT = (
+    # People often do not encode special characters in a password, so it ends at the last @.
+    re.compile(r"(://).*(?=@)", re.DOTALL),
+    re.compile(r"((?<!\S)[\w.-]+:)(?!//)\S+(?=@)"),
+    re.compile(
+        rf"""((?:{_SECRET})[\w-]*["']?\s*[=:]\s*|--[\w-]*(?:{_SECRET})[\w-]*\s+|\bbearer\s+)"""
+        r"""(?:b?"[^"]*"|b?'[^']*'|[(\[].*|(?:bearer\s+|basic\s+)?[^\s&]+)""",
+        re.IGNORECASE,
+    ),
+)
+"""The first group of each pattern is the text before the secret."""
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The settings of a run.
+
+    Attributes:
+        values: a short text for each name, without passwords.
+        error: a sentence that says why ``settings()`` gave no result.
+        advice: a sentence that says how to provide settings, if there is no ``settings()``.
+    """
+
+    values: Mapping[str, str] = field(default_factory=dict)
+    error: str = ""
+    advice: str = ""
+
+    @classmethod
+    def of(cls, answer: object) -> Settings:
+        """Converts the result of a ``settings()``. This calls the user's ``__str__`` methods."""
+        if not isinstance(answer, Mapping):
+            kind = "None" if answer is None else type(answer).__name__
+            return cls(error=_cut(f"settings() returned {kind}, not a dict.", LONGEST_VALUE))
+        values = {
+            _cut(_text(name), LONGEST_NAME): _cut(_value(name, value), LONGEST_VALUE)
+            for name, value in islice(answer.items(), MOST)
+        }
+        if len(answer) > MOST:
+            values["not shown"] = f"{len(answer) - MOST:,} more"
+        return cls(values)
+
+    @classmethod
+    def of_exception(cls, error: BaseException) -> Settings:
+        """The result of a ``settings()`` that raised an exception."""
+        words = f"settings() raised {type(error).__name__}: {_text(error)}".rstrip(":. ")
+        return cls(error=_cut(f"{words}.", LONGEST_VALUE))
+
+    def __or__(self, other: Settings) -> Settings:
+        """The settings of both. If both have a name, the value of ``other`` counts."""
+        values = {**self.values, **other.values}
+        error = self.error or other.error
+        return Settings(values, error, "" if values or error else other.advice or self.advice)
+
+
+@runtime_checkable
+class AsksClient(Protocol):
+    """A target that can ask its client, or the running system, for settings."""
+
+    async def client_settings(self, cluster: Cluster) -> Settings:
+        """Asks once, when the cluster serves. The caller handles time-outs and exceptions."""
+
+
+def has_settings(owner: object) -> bool:
+    """Whether a class or an object has a method ``settings`` that needs no arguments.
+
+    The name is common. So an attribute of another kind is ignored, and a property is not called.
+    """
+    found = inspect.getattr_static(owner, "settings", None)
+    is_bound = isinstance(found, staticmethod | classmethod)
+    if not (is_bound or (callable(found) and inspect.isroutine(found))):
+        return False
+    needs_self = isinstance(owner, type) and not is_bound
+    try:
+        inspect.signature(owner.settings).bind(*[None] * needs_self)  # type: ignore[attr-defined]
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
+def _value(name: object, value: object, depth: int = 0) -> str:
+    if value is None or isinstance(value, bool):
+        return str(value).lower()
+    if _SECRET_NAME.search(_text(name)):
+        return HIDDEN
+    if not isinstance(value, Mapping | list | tuple | set | frozenset):
+        return _text(value)
+    if depth == _DEEPEST:
+        return "…"
+    if isinstance(value, Mapping):
+        pairs = islice(value.items(), MOST)
+        items = [f"{_text(key)}={_value(key, it, depth + 1)}" for key, it in pairs]
+    elif isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str):
+        items = [_text(value[0]), _value(*value, depth=depth + 1)]  # may be a name and its value
+    else:
+        items = [_value("", it, depth + 1) for it in islice(value, MOST)]
+    words = ", ".join([*items, *["…"] * (len(value) > MOST)])
+    return f"({words})" if depth or not words else words
+
+
+def _text(value: object) -> str:
+    """A value as one line without secrets."""
+    try:
+        text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+    except Exception:
+        return f"({type(value).__name__})"
+    if len(text) > _LONGEST_SEARCHED:
+        return f"({len(text):,} characters)"
+    for pattern in _SECRETS_IN_TEXT:
+        text = pattern.sub(rf"\1{HIDDEN}", text)
+    return " ".join(text.split())
+
+
+def _cut(text: str, longest: int) -> str:
+    """Shortens a text. Also escapes lone surrogates, because JSON files cannot have them."""
+    text = text.encode(errors="backslashreplace").decode()
+    return text if len(text) <= longest else f"{text[: longest - 1]}…"
