@@ -8,6 +8,8 @@
         --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379"
 """
 
+from importlib.metadata import version
+
 import aetcd
 
 import harness
@@ -29,6 +31,13 @@ class Store:
     async def leader(self) -> str | None:
         member = (await self.db.status()).leader
         return member.name if member else None
+
+    async def settings(self) -> dict[str, str]:
+        return {
+            "reads": "linearizable",
+            "server": f"etcd {(await self.db.status()).version}",
+            "driver": f"aetcd {version('aetcd')}",
+        }
 
     async def close(self) -> None:
         await self.db.close()

@@ -29,5 +29,10 @@ class Store:
         change = "UPDATE test.kv SET v = %s WHERE k = %s AND v = %s"
         return bool(self.sql.execute(change, [new, key, old]))
 
+    def settings(self) -> dict[str, object]:
+        names = ("version", "innodb_flush_log_at_trx_commit", "log_bin", "sync_binlog")
+        self.sql.execute("SHOW VARIABLES WHERE Variable_name IN %s", [names])
+        return {"autocommit": True, "retries": "none", **dict(self.sql.fetchall())}
+
     def close(self) -> None:
         self.db.close()

@@ -7,7 +7,7 @@
 
 from typing import Any
 
-from pymongo import MongoClient
+from pymongo import MongoClient, version
 
 import harness
 
@@ -34,6 +34,17 @@ class Store:
 
     def leader(self) -> Any:
         return self.admin.command("hello").get("primary")
+
+    def settings(self) -> dict[str, Any]:
+        options = self.keys.database.client.options
+        return {
+            "write concern": self.keys.write_concern.document or "the server's default",
+            "read concern": self.keys.read_concern.level or "the server's default",
+            "read preference": self.keys.read_preference.mongos_mode,
+            "retries": {"writes": options.retry_writes, "reads": options.retry_reads},
+            "server": f"MongoDB {self.admin.command('buildInfo')['version']}",
+            "driver": f"PyMongo {version}",
+        }
 
     def close(self) -> None:
         self.keys.database.client.close()

@@ -46,6 +46,10 @@ class Transactions(Store):  # type: ignore[misc]
             session.commit_transaction()
             return answers
 
+    def settings(self) -> dict[str, Any]:
+        read, write = CONCERNS[self.node.isolation]
+        return {**super().settings(), "write concern": write.document, "read concern": read.level}
+
     def _step(self, session: ClientSession, f: str, key: Any, value: Any = None) -> Any:
         match f:
             case "r":

@@ -37,5 +37,8 @@ class Log:
         await consumer.unsubscribe()
         return [it for it in texts if not it.startswith("mark")]
 
+    def settings(self) -> dict[str, object]:
+        return {"replicas": 3, "reads": "up to a mark that is appended first", "retries": "none"}
+
     async def close(self) -> None:
         await self.client.close()

@@ -24,5 +24,12 @@ class Store:
         upsert = "INSERT INTO kv VALUES (%s, %s) ON CONFLICT (k) DO UPDATE SET v = excluded.v"
         self.db.execute(upsert, [key, value])
 
+    def settings(self) -> dict[str, str]:
+        names = ["server_version", "synchronous_commit", "synchronous_standby_names"]
+        rows = self.db.execute(
+            "SELECT name, setting FROM pg_settings WHERE name = ANY(%s)", [names]
+        )
+        return {**dict(rows.fetchall()), "driver": f"psycopg {psycopg.__version__}"}
+
     def close(self) -> None:
         self.db.close()

@@ -5,6 +5,7 @@
         --client examples/redis/client.py --server 'sh examples/redis/redis.sh {index} {nodes:6379}'
 """
 
+import redis
 from redis.backoff import NoBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
@@ -23,6 +24,13 @@ class Sets:
 
     def add(self, key: str, element: int) -> None:
         self.db.sadd(key, element)
+
+    def settings(self) -> dict[str, str]:
+        return {
+            "writes": "at the master, without WAIT",
+            "retries": "none",
+            "driver": f"redis-py {redis.__version__}",
+        }
 
     def close(self) -> None:
         self.db.close()

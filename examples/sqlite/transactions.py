@@ -37,5 +37,8 @@ class Lists:
         self.db.execute("REPLACE INTO lists VALUES (?, ?)", [key, json.dumps([*items, element])])
         return None
 
+    def settings(self) -> dict[str, str]:
+        return {"transactions": "BEGIN IMMEDIATE", "server": f"SQLite {sqlite3.sqlite_version}"}
+
     def close(self) -> None:
         self.db.close()

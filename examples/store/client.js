@@ -3,6 +3,7 @@ const url = `http://${process.argv[2]}`;
 
 async function call({ f, key, value }) {
   const body = f === "write" ? { method: "POST", body: JSON.stringify({ value }) } : {};
+  if (f === "settings") return { ok: { reads: "at the client's own node", retries: "none" } };
   if (f !== "read" && f !== "write") return { fail: `there is no ${f}` };
   const answer = await fetch(`${url}/${key}`, body);
   if (!answer.ok) return { unknown: `status ${answer.status}` };

@@ -25,6 +25,10 @@ class Store:
         """Returns the leader that the node knows."""
         return str(self._ask("/leader")["leader"])
 
+    def settings(self) -> dict[str, str]:
+        """Returns what this client asks of the store. The report shows it."""
+        return {"reads": "at the client's own node", "retries": "none"}
+
     def _ask(self, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
         with urlopen(Request(self.url + path, data), timeout=4) as answer:

@@ -88,6 +88,8 @@ class Dialect:
             if its client is silent for ``{seconds}``. A server may refuse some of them.
         ask_read_only, ask_level: queries for the server's role and the transaction's level. The
             answer is in the last column. Empty if there is only one answer.
+        variables: the server's settings that decide whether it keeps its promises.
+        ask_variable: the query for the variable ``{}``. The answer is in the last column.
         lock, unlock: take and release a lock that keeps other runs out of the database. The answer
             to ``lock`` is 0 or false if another session has it.
     """
@@ -110,6 +112,8 @@ class Dialect:
     ask_level: str = ""
     lock: str = ""
     unlock: str = ""
+    variables: tuple[str, ...] = ()
+    ask_variable: str = "SHOW {}"
 
     def schema(self, table: Table) -> tuple[str, ...]:
         """The statements that create an empty table, also if it exists."""
@@ -192,6 +196,7 @@ POSTGRESQL = Dialect(
     ask_level="SHOW transaction_isolation",
     lock=f"SELECT pg_try_advisory_lock({_LOCK})",
     unlock=f"SELECT pg_advisory_unlock({_LOCK})",
+    variables=("synchronous_commit", "synchronous_standby_names", "fsync"),
 )
 COCKROACHDB = replace(
     POSTGRESQL,
@@ -201,6 +206,7 @@ COCKROACHDB = replace(
     port=26257,
     aborts=("40001",),
     doubt_words=("result is ambiguous",),
+    variables=(),
 )
 YUGABYTEDB = replace(
     POSTGRESQL,
@@ -210,6 +216,7 @@ YUGABYTEDB = replace(
     port=5433,
     abort_words=("conflicts with", "try again", "restart read required"),
     doubt_words=("operation expired", "timed out"),
+    variables=("yb_effective_transaction_isolation_level", "yb_read_from_followers"),
 )
 MYSQL = Dialect(
     "mysql",
@@ -235,6 +242,11 @@ MYSQL = Dialect(
     ask_level="SHOW VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')",
     lock="SELECT GET_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64), 0)",
     unlock="SELECT RELEASE_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64))",
+    variables=(
+        *("innodb_flush_log_at_trx_commit", "log_bin", "sync_binlog"),
+        *("innodb_snapshot_isolation", "wsrep_on", "wsrep_sync_wait"),
+    ),
+    ask_variable="SELECT @@{}",
 )
 MARIADB = replace(
     MYSQL,
@@ -257,6 +269,8 @@ SQLITE = Dialect(
     {SERIALIZABLE: ("BEGIN",)},
     aborts=("SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_CONSTRAINT"),
     read_only=("SQLITE_READONLY",),
+    variables=("journal_mode", "synchronous"),
+    ask_variable="PRAGMA {}",
 )
 
 DIALECTS: Mapping[str, Dialect] = {

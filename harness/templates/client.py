@@ -11,6 +11,7 @@ import harness
 
 PORT = 8000
 """The port of the nodes."""
+TIMEOUT_S = 4
 
 
 class Example:
@@ -35,7 +36,15 @@ class Example:
         """Sets the value of the key. Returns when the write is acknowledged."""
         self._ask(f"/{key}", {"value": value})
 
+    def settings(self) -> dict[str, Any]:
+        """What this client asks of the system. The report shows it next to the verdict.
+
+        Add what decides whether a violation is a bug or a weak setting: write concern, read
+        concern, and the versions of the server and the driver.
+        """
+        return {"retries": "none", "time-out": f"{TIMEOUT_S} s"}
+
     def _ask(self, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        with urlopen(Request(self.url + path, data), timeout=4) as answer:
+        with urlopen(Request(self.url + path, data), timeout=TIMEOUT_S) as answer:
             return json.loads(answer.read())

@@ -29,6 +29,10 @@ class ExampleClient:
         body = json.dumps({"value": value}).encode()
         urlopen(Request(f"{self.url}/{key}", body), timeout=4).close()
 
+    def settings(self) -> dict[str, Any]:
+        """What this client asks of the system, such as a write concern. The report shows it."""
+        return {"retries": "none"}
+
 
 class Example(harness.Target):
     """A replicated store with the name Example."""

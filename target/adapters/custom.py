@@ -13,10 +13,12 @@ from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, Outcome
 from harness.core.programs import Program
-from harness.core.protocols import Client, NodeStatus, TargetOptions
+from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
+from harness.core.settings import Settings
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
 from harness.core.values import Value, show
 from harness.target.adapters.client_node import Node
+from harness.target.adapters.client_settings import settings_of_class, settings_of_program
 from harness.target.adapters.command_line import expand, words_of
 from harness.target.adapters.connections import watch_libraries
 from harness.target.adapters.program_client import LEADER, ProgramClient
@@ -233,6 +235,18 @@ class CustomTarget:
                     f"the client's read returned {show(done.value)} for a key that has no value: "
                     "return None instead"
                 )
+
+    async def client_settings(self, cluster: Cluster) -> Settings:
+        """Asks a client of the first node what it asks of the system."""
+        node = cluster.nodes[0]
+        if isinstance(self._client, type):
+            return await settings_of_class(self._client, self._node(cluster, node))
+        return await settings_of_program(ProgramClient(self._client, cluster, node, self._options))
+
+    def _of_own_servers(self, settings: Mapping[str, object]) -> Mapping[str, object]:
+        """Returns settings that follow from ``command``, or none if the user starts the servers."""
+        is_own = self._server == self.command and not isinstance(self, ExternalContainers)
+        return settings if is_own else {}
 
     async def _probe(self, cluster: Cluster, node: str) -> tuple[bool, str]:
         """Calls a node. Returns whether it answered, and what is wrong with it, if anything."""

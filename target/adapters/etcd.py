@@ -55,6 +55,15 @@ class EtcdTarget:
         self._serializable = options.choices.get("reads") == "serializable"
         self.needs_majority = not self._serializable
         self._names: dict[str, str] = {}  # member id → node, as far as known
+        self._versions: set[str] = set()
+
+    def settings(self) -> Mapping[str, object]:
+        """What the clients ask for, and the versions that the nodes have reported."""
+        return {
+            "reads": "serializable, so they may be old" if self._serializable else "linearizable",
+            "retries": "only after a conflict",
+            "server": f"etcd {', '.join(sorted(self._versions))}".strip(),
+        }
 
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""
@@ -92,6 +101,7 @@ class EtcdTarget:
             match answer and answer.body:
                 case {"header": {"member_id": str(member)}, "raftTerm": str(term), **more}:
                     self._names[member] = node
+                    self._versions.add(str(more.get("version", "")))
                     led = more.get("leader")  # missing if the node knows no leader
                     role = "leader" if led == member else "follower" if led else "candidate"
                     return NodeStatus(node, role, int(term), str(led) if led else None)

@@ -86,6 +86,10 @@ class MaelstromTarget:
         self._language = PROTOCOLS[options.workload]
         self.promise = self._language.promise
 
+    def settings(self) -> Mapping[str, object]:
+        """How the clients send their requests."""
+        return {"requests": f"those of Maelstrom's {self._workload}", "retries": "none"}
+
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node.
 

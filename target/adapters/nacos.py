@@ -108,6 +108,12 @@ class Nacos(CustomTarget):
         self.caller = AtLeader if options.choices["reads"] == "leader" else AnyNode
         super().__init__(options)
 
+    def settings(self) -> Mapping[str, object]:
+        """What the clients ask for, and the server's version."""
+        reads = "at a node that says that it leads" if self.caller is AtLeader else "at any node"
+        server = {"server": RNACOS.origin.partition(":")[2].replace("@", " ")}
+        return {"reads": reads, "retries": "none", **self._of_own_servers(server)}
+
     def server(self, place: Place) -> ServerSpec:
         """The command and the settings of a node. The settings are environment variables."""
         addresses = list(place.addresses.values())

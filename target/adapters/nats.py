@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from importlib.metadata import version as version_of
 from typing import Any, NamedTuple
 from uuid import uuid4
 
@@ -42,6 +43,7 @@ class Bucket:
     """
 
     direct = False
+    reads = "at the leader, without a majority"
     position: int | None = None
     """The sequence number, in the stream, of the value that the last call read or wrote."""
 
@@ -165,6 +167,18 @@ class Bucket:
         status = await (await self.opened()).status()
         return str(status.stream_info.cluster.leader or "")
 
+    async def settings(self) -> Mapping[str, object]:
+        """What this client asks for, and the versions."""
+        status = await (await self.opened()).status()
+        server = self.connection.connected_server_version
+        return {
+            "replicas": status.stream_info.config.num_replicas,
+            "reads": self.reads,
+            "retries": "none of writes",
+            "server": f"NATS {server.major}.{server.minor}.{server.patch}",
+            "driver": f"nats-py {version_of('nats-py')}",
+        }
+
     async def close(self) -> None:
         """Closes the connection."""
         if self.connection is not None:
@@ -186,6 +200,7 @@ class Direct(Bucket):
     """A client whose reads are answered by any server that has a copy."""
 
     direct = True
+    reads = "at any replica"
 
 
 class Quorum(Direct):
@@ -194,6 +209,8 @@ class Quorum(Direct):
     Before each read it writes a mark, which needs a majority. Then it accepts an answer only from a
     server that has the mark.
     """
+
+    reads = "after a write, which needs a majority"
 
     async def _found(self, key: str) -> Any:
         await self.opened()
@@ -240,6 +257,10 @@ class Nats(CustomTarget):
         self.command = f"{self.programs[0].path} -c nats.conf"
         self._sync = "sync_interval: always" if options.choices["sync"] == "always" else ""
         super().__init__(options)
+
+    def settings(self) -> Mapping[str, object]:
+        """When the servers write to their disks."""
+        return self._of_own_servers({"sync_interval": self._options.choices["sync"]})
 
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
         """Creates the bucket, and waits until all nodes serve it."""

@@ -77,6 +77,18 @@ class Table:
         """Whether this server is the primary."""
         return not self._run("SELECT pg_is_in_recovery()").fetchone()[0]
 
+    def settings(self) -> Mapping[str, object]:
+        """What this client asks for, and when the server acknowledges a commit."""
+        import psycopg
+
+        names = ("transaction_isolation", "synchronous_commit", "fsync", "server_version")
+        return {
+            "reads": "at the primary",
+            "retries": "none",
+            **{name: self._run(f"SHOW {name}").fetchone()[0] for name in names},
+            "driver": f"psycopg {psycopg.__version__}",
+        }
+
     def _run(self, statement: str, *values: object) -> Any:
         """Runs a statement in a transaction of its own.
 
@@ -127,6 +139,10 @@ class PostgreSQL(CustomTarget):
     def __init__(self, options: TargetOptions) -> None:
         self._synchronous = options.choices["replication"] == "synchronous"
         super().__init__(options)
+
+    def settings(self) -> Mapping[str, object]:
+        """How Patroni replicates."""
+        return self._of_own_servers({"replication": self._options.choices["replication"]})
 
     def files(self, place: Place) -> Mapping[str, str]:
         settings = SETTINGS.format(

@@ -3,6 +3,7 @@
 → {"f": "write", "key": "k1", "value": 3}       ← {"ok": null}
 → {"f": "read", "key": "k1", "value": null}     ← {"ok": 3}, {"fail": "why"}, {"unknown": "why"}
 → {"f": "leader", "key": "leader", "value": null}   ← {"ok": "n2"}, {"ok": true}, {"ok": false}
+→ {"f": "settings", "key": "settings", "value": null}   ← {"ok": {"retries": 0}}
 → {"f": "txn", "key": null, "value": [["w", 3, 7], ["r", 4, null]]}     ← {"ok": [null, 5]}
 """
 
@@ -28,6 +29,8 @@ from harness.target.adapters.user_client import REFUSABLE, plain
 
 LEADER = Call("leader", "leader")
 """Asks for the leader. It has a key, because a program that does not know it may expect one."""
+SETTINGS = Call("settings", "settings")
+"""Asks what the program asks of the system. The result is JSON text, which keeps its order."""
 
 _LONGEST_LINE = 1 << 22
 
@@ -109,6 +112,8 @@ class ProgramClient:
         match answer:
             case {"ok": value} if call == LEADER:
                 return Completion(Outcome.OK, freeze(value), node=self._answering)
+            case {"ok": value} if call == SETTINGS:
+                return Completion(Outcome.OK, json.dumps(value), node=self._answering)
             case {"ok": value} if call.f == TXN:
                 steps = answered_steps(call, value, self._options.model, "the client's txn")
                 return Completion(Outcome.OK, steps, node=self._answering)

@@ -84,6 +84,13 @@ class PySyncObj(CustomTarget):
         self.programs = (Program("pysyncobj/syncobj.py", origin=origin),)
         super().__init__(options)
 
+    def settings(self) -> Mapping[str, object]:
+        """What the clients ask for, and the options of the servers."""
+        reads = "from the node's own copy" if self.caller is Local else "through the log"
+        version = self._options.choices["version"]
+        server = {"journal": self._journal, "server": f"PySyncObj {version}"}
+        return {"reads": reads, "retries": "none", **self._of_own_servers(server)}
+
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node. It uses the harness's own Python with this library."""
         others = (at for node, at in place.addresses.items() if node != place.node)

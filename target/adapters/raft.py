@@ -111,6 +111,18 @@ class RaftTarget(OperatorRequests):
         """
         return {name: name in self._limits.reached for name in NAMES}
 
+    def settings(self) -> Mapping[str, object]:
+        """What the clients ask for, and the options of the servers."""
+        resends = self._chosen["sessions"] != "no"
+        timeouts = self.options.election_timeout_ms or ELECTION_TIMEOUT_MS
+        between = "–" if len(timeouts) == 2 else ", "
+        return {
+            "writes": "on disk at a majority",
+            "reads": "linearizable",
+            "retries": "in a session, which applies a write once" if resends else "only of reads",
+            "election time-out": f"{between.join(map(str, timeouts))} ms",
+        }
+
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""
         peers = ",".join(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from harness.core.cluster import Place
@@ -54,6 +55,17 @@ class Store:
         if link != b"connected":
             raise Failed("no link to a master")
         return bytes(host).decode()
+
+    def settings(self) -> Mapping[str, object]:
+        """What this client asks for, and how the server stores writes."""
+        import redis
+
+        found = {"writes": "at the master, without WAIT", "reads": "at a master", "retries": "none"}
+        with suppress(redis.ResponseError):  # A server may forbid these commands.
+            found["server"] = f"Redis {self.redis.info('server')['redis_version']}"
+            for name in ("appendonly", "appendfsync", "min-replicas-to-write"):
+                found |= self.redis.config_get(name)
+        return {**found, "driver": f"redis-py {redis.__version__}"}
 
     def close(self) -> None:
         """Closes the connection."""

@@ -10,6 +10,8 @@ import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from functools import cache
+from importlib.metadata import PackageNotFoundError, version
 from itertools import count
 from math import ceil
 from typing import Any
@@ -57,10 +59,12 @@ class Session:
 
     Attributes:
         dialect, read_only: what the server said when the connection was opened.
+        driver: the name and the version of the driver.
     """
 
     dialect: Dialect
     read_only: bool
+    driver: str
 
     def __init__(self, kind: Callable[[Node], Any], node: Node) -> None:
         """``kind`` makes an object with the method ``connect``."""
@@ -124,6 +128,7 @@ class Session:
         modules = [it.__module__.partition(".")[0] for it in type(connection).__mro__]
         styles = (getattr(sys.modules.get(it), "paramstyle", None) for it in modules)
         self._style = next((it for it in styles if it in _MARKS), self._style)
+        self.driver = f"{modules[0]} {_version_of(modules[0])}".strip()
         connection.commit()  # ``connect`` may have begun a transaction with its own settings
         is_sqlite = any("sqlite" in it for it in modules)
         if is_sqlite:
@@ -166,11 +171,11 @@ class Session:
         return made
 
     def _ask_dialect(self) -> Dialect:
-        version = text(self._execute("SELECT version()")[0][0])
-        found = dialect_of_version(version)
+        server = text(self._execute("SELECT version()")[0][0])
+        found = dialect_of_version(server)
         if found is None:
             raise UsageError(
-                f"The harness has no SQL for the database {version!r}. Write a client class with "
+                f"The harness has no SQL for the database {server!r}. Write a client class with "
                 "transaction(ops)."
             )
         return found
@@ -185,6 +190,14 @@ class Session:
             self._cursor.execute(statement)
         rows = self._cursor.fetchall() if self._cursor.description else ()
         return [[*it.values()] if isinstance(it, Mapping) else [*it] for it in rows]
+
+
+@cache
+def _version_of(module: str) -> str:
+    """The version of a driver. PyMySQL's ``__version__`` is that of another driver."""
+    with suppress(PackageNotFoundError):
+        return version(module)
+    return str(getattr(sys.modules.get(module), "__version__", ""))
 
 
 def text(value: object) -> str:

@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Cluster
-from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.errors import EnvironmentFailure, Failed, UsageError
 from harness.core.protocols import Client, TargetOptions
+from harness.core.settings import Settings
 from harness.core.sql import ROLLBACK, SQLITE, Table, level_name
 from harness.core.transactions import INSERT, READ
 from harness.target.adapters.client_node import Node
@@ -126,6 +127,26 @@ class SqlTarget(CustomTarget):
         await await_ready(problem, timeout_s)
         self._has_started = True
 
+    def settings(self) -> dict[str, str]:
+        """What the harness's SQL asks for."""
+        found = {"isolation": self._database.level, "retries": "none"}
+        if self._database.replica:
+            found["reads"] = "at the replica, if a transaction only reads"
+        return found
+
+    async def client_settings(self, cluster: Cluster) -> Settings:
+        """The versions and the primary's settings, and those of the user's class."""
+        found: dict[str, str] = {}
+        async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
+            with suppress(SqlError, Failed):
+                session = await client.primary()
+                found |= {"server": await _server(session), "driver": session.driver}
+                # BEGIN may change variables of the session.
+                await client.begin(session)
+                await session.execute(ROLLBACK)
+                found |= await _variables(session)
+        return Settings.of(found) | await super().client_settings(cluster)
+
     async def _problem(self, cluster: Cluster) -> str:
         if self._needs_set_up and (failed := await self._set_up(cluster)):
             return failed
@@ -227,6 +248,23 @@ class SqlTarget(CustomTarget):
                 async with asyncio.timeout(LEADER_S):
                     return not (await client.session(node)).read_only
         return None
+
+
+async def _server(session: Session) -> str:
+    """The name and the version of a server, without the details of its build."""
+    query = "SELECT sqlite_version()" if session.dialect is SQLITE else "SELECT version()"
+    words = re.split(r" on | \(", text((await session.execute(query))[0][0]))[0]
+    return f"{session.dialect.title} {words}" if words[:1].isdigit() else words
+
+
+async def _variables(session: Session) -> dict[str, str]:
+    """The values of the dialect's variables. Those that the server lacks are left out."""
+    found = {}
+    for name in session.dialect.variables:
+        with suppress(SqlError):
+            for row in await session.execute(session.dialect.ask_variable.format(name)):
+                found[name] = text(row[-1]) or "none"
+    return found
 
 
 async def _lock(session: Session, held: AsyncExitStack, timeout_s: float) -> bool:

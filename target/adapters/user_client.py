@@ -248,10 +248,15 @@ class Instance:
         """Calls a method by its name."""
         return await self._run(partial(getattr(self._object, name), *args, **kwargs))
 
-    async def _run(self, act: Callable[..., Any], *args: object) -> Any:
-        if self._thread is None:
-            return await on_loop(self._node.loop, lambda: _result_of(lambda: act(*args)))
-        answer = await self._thread.run(act, *args)
+    async def ask_in(self, spare: ClientThread, name: str) -> Any:
+        """Like :meth:`ask`, but uses the thread ``spare`` if the object has none of its own."""
+        return await self._run(getattr(self._object, name), spare)
+
+    async def _run(self, act: Callable[[], Any], spare: ClientThread | None = None) -> Any:
+        thread = self._thread or spare
+        if thread is None:
+            return await on_loop(self._node.loop, lambda: _result_of(act))
+        answer = await thread.run(act)
         if not inspect.isawaitable(answer):
             return answer
         return await on_loop(self._node.loop, lambda: _result_of(lambda: answer))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from collections.abc import Mapping
 from typing import Any
@@ -30,6 +31,7 @@ admin.enableServer=false
 class Plain:
     """A session at one server. The server answers reads from its own copy, which can be old."""
 
+    reads = "from the server's own copy"
     position: int | None = None
     """The id (zxid) of the transaction that wrote the value which the last call read or wrote."""
 
@@ -121,9 +123,24 @@ class Plain:
 
     def leader(self) -> bool:
         """Whether this server says that it leads."""
+        return "Mode: leader" in self._about_server()
+
+    def settings(self) -> Mapping[str, object]:
+        """What this client asks for, and the versions."""
+        from kazoo.version import __version__
+
+        number = re.search(r"version: ([\d.]+)", self._about_server())
+        return {
+            "reads": self.reads,
+            "retries": "none",
+            "server": f"ZooKeeper {number[1] if number else ''}",
+            "driver": f"kazoo {__version__}",
+        }
+
+    def _about_server(self) -> str:
         with socket.create_connection(self.address, LIMIT_S) as connection:
             connection.sendall(b"srvr")
-            return b"Mode: leader" in connection.makefile("rb").read()
+            return connection.makefile("rb").read().decode(errors="replace")
 
     def close(self) -> None:
         """Ends the session."""
@@ -134,6 +151,8 @@ class Plain:
 class Sync(Plain):
     """A client that lets the server catch up with the leader before each read."""
 
+    reads = "after sync"
+
     def prepare_read(self) -> Any:
         return self._connected().sync_async("/")
 
@@ -143,6 +162,8 @@ class Quorum(Plain):
 
     The write needs a majority, and the server has applied it when it answers.
     """
+
+    reads = "after a write, which needs a majority"
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -178,6 +199,10 @@ class ZooKeeper(CustomTarget):
         self.caller = {"plain": Plain, "sync": Sync}.get(options.choices["reads"], Quorum)
         self._settings = f"{SETTINGS}tickTime={options.choices['tick']}"
         super().__init__(options)
+
+    def settings(self) -> Mapping[str, object]:
+        """The unit of the servers' time-outs."""
+        return self._of_own_servers({"tickTime": f"{self._options.choices['tick']} ms"})
 
     def files(self, place: Place) -> Mapping[str, str]:
         numbered = list(enumerate(place.addresses.items(), start=1))
