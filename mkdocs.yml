@@ -38,6 +38,7 @@ nav:
       - Workloads: workloads.md
       - Extending: extending.md
       - Simulation: simulation.md
+      - When a run went wrong: explain.md
       - Track record: track-record.md
       - Examples of shrunk failures: stories.md
       - Known bugs: real-bugs.md

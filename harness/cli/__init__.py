@@ -45,6 +45,7 @@ COMMANDS = {
     "serve": "Show all runs and reports on a web page.",
     "replay": "Repeat a stored run.",
     "shrink": "Find the smallest run that still fails in the same way.",
+    "explain": "Find the moment at which a violation became inevitable.",
     "bisect": "Find the first commit that has the violation of a run.",
     "zoo": "Score the harness on seeded bugs of the reference Raft.",
     "new": "Write an example of a client or a plug-in.",

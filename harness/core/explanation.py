@@ -52,12 +52,14 @@ class Jump:
     Attributes:
         events: what happened in the period, the likeliest trigger first.
         confidence: how certain it is that the probability rose, from 0 to 1.
+        during: the ids of the faults that were active when the period began.
     """
 
     before: Estimate
     after: Estimate
     events: tuple[Event, ...]
     confidence: float
+    during: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,7 @@ class Explanation:
         method: one or two sentences for people that say how the runs were repeated.
         estimates: in order of time.
         jumps: the largest first. Empty if the probability never rose.
+        complete: False if the time limit or the user ended the search early.
     """
 
     kind: str
@@ -77,3 +80,4 @@ class Explanation:
     method: str
     estimates: tuple[Estimate, ...]
     jumps: tuple[Jump, ...] = ()
+    complete: bool = True

@@ -31,6 +31,8 @@ class EventQueue:
 
     def __init__(self) -> None:
         self.now_ns = START_NS
+        self.salt = 0
+        """Changes all random streams from the moment at which it is set."""
         self._events: list[tuple[int, int, Callable[..., None] | None, Any]] = []
         """(time, number, call, its arguments), or (time, number, None, a timer's handle)."""
         self._number = 0

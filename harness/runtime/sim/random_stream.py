@@ -37,7 +37,8 @@ class RandomStream:
 
     def number(self) -> int:
         """A uniform number of :data:`BITS` bits."""
-        now_ms = self._queue.now_ns // MILLISECOND
+        queue = self._queue
+        now_ms = queue.now_ns // MILLISECOND + queue.salt
         if now_ms != self._now_ms:
             self._now_ms = now_ms
             self._base = mix(self._key ^ mix(now_ms & MASK))

@@ -1,0 +1,104 @@
+"""Measures for how many seeded bugs ``harness explain`` finds the known trigger.
+
+    python -m benchmarks.explanations
+    python -m benchmarks.explanations --test-count 50 --out runs/explained 5 19
+
+The numbers select bugs. The triggers are in ``benchmarks/known_triggers.py``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from benchmarks.known_triggers import NO_FAULT, TRIGGERS, Case
+from harness.core.plan import RunSpec
+from harness.core.run import RunRecord
+from harness.runs.execute import run_quietly
+from harness.runs.explain.inquiry import MOMENTS, Inquiry, store
+from harness.runs.prepare import prepare
+from harness.runs.seeded_bugs import MIXES, cells
+from harness.runs.shrink import first_violation
+from harness.target.bugs import BUGS
+
+FIRST_SEEDS = {
+    "swarm": {1: 2, 2: 1, 6: 2, 7: 2, 8: 2, 10: 2, 11: 2, 15: 2, 16: 1, 20: 1, 23: 4, 25: 9}
+    | {31: 8, 33: 2},
+    "falls": {3: 3},
+    "leaders": {4: 1, 9: 3, 13: 1, 14: 2, 24: 4},
+    "disks": {5: 1, 21: 1, 22: 1, 26: 1, 27: 1, 28: 2, 29: 7},
+    "messages": {12: 1, 19: 19, 30: 1},
+    "members": {17: 22, 18: 1},
+    "duplicate": {32: 1},
+}
+"""The mix of each bug, and the seed with which the search for a failing run begins."""
+
+SEEDS = 100
+
+
+def failing_run(number: int, out: Path) -> RunRecord | None:
+    name = BUGS[number - 1].name
+    mix, seed = next((mix, it[number]) for mix, it in FIRST_SEEDS.items() if number in it)
+    base = RunSpec(runtime="sim", seed=seed, time_limit_s=8.0)
+    if mix in MIXES:
+        specs = [*cells(base, [name], [(mix, MIXES[mix])], (), SEEDS)][-1].specs
+    else:
+        base = replace(base, bugs=(name,), nemeses=(mix,), workload="append")
+        specs = tuple(
+            replace(base, options=("sessions=no",), seed=seed + it) for it in range(SEEDS)
+        )
+    runs = (run_quietly(prepare(spec), out) for spec in specs)
+    return next(filter(first_violation, runs), None)
+
+
+def score(number: int, out: Path, moments: int, count: int) -> str:
+    """Explains a run with this bug, prints the result, and returns the kind of the match."""
+    name, began_s = BUGS[number - 1].name, sum(os.times()[:4])
+    record = failing_run(number, out)
+    if record is None or record.plan is None:
+        print(f"{number:2} {name}: NO MATCH, because no run failed", flush=True)
+        return "none"
+    inquiry = Inquiry.of(record, moments=moments, count=count)
+    explanation = inquiry.explain()
+    if inquiry.interrupted or explanation is None:
+        raise KeyboardInterrupt
+    store(record, explanation)
+    case = Case(record, inquiry.timeline.anomaly, explanation)
+    matched = next((it for it in TRIGGERS[name] if it.matches(case)), None)
+    widths_ms = [(it.after.at_ns - it.before.at_ns) / 1e6 for it in explanation.jumps]
+    print(
+        f"{number:2} {name}: {f'MATCH, {matched.words}' if matched else 'NO MATCH'}\n"
+        f"   seed {record.plan.spec.seed}, {explanation.kind}, "
+        f"{sum(os.times()[:4]) - began_s:.0f} CPU seconds\n"
+        f"   trigger: {', or '.join(it.words for it in TRIGGERS[name])}\n"
+        f"   width:   {f'{widths_ms[0]:.3f} ms' if widths_ms else 'no jump'}\n"
+        f"   {explanation.sentence}",
+        flush=True,
+    )
+    return "none" if matched is None else "no fault" if matched is NO_FAULT else "jump"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("bugs", nargs="*", type=int, default=range(1, len(TRIGGERS) + 1))
+    parser.add_argument("--moments", type=int, default=MOMENTS)
+    parser.add_argument("--test-count", type=int, default=16)
+    parser.add_argument("--out", help="Keep the runs in this folder.")
+    given = parser.parse_args()
+    with TemporaryDirectory() as scratch:
+        out = Path(given.out or scratch)
+        kinds = Counter(
+            score(it, out / str(it), given.moments, given.test_count) for it in given.bugs
+        )
+    print(
+        f"{kinds['jump'] + kinds['no fault']} of {kinds.total()} match: {kinds['jump']} have the "
+        f"jump at the trigger, and {kinds['no fault']} need no fault."
+    )
+
+
+if __name__ == "__main__":
+    main()

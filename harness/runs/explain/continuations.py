@@ -1,0 +1,154 @@
+"""Repeats a simulated run up to a moment, and continues it with other random choices.
+
+A worker process repeats the run once. At the moment, it forks one child after the other. Each child
+finishes the run and checks it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+import random
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from time import monotonic
+
+from harness.core.plan import Plan
+from harness.core.rng import derive
+from harness.core.run import RunRecord
+from harness.core.units import MILLISECOND, SECOND
+from harness.core.verdict import ExitCode
+from harness.engine.clients import Pace
+from harness.engine.conduct import Load
+from harness.runs.execute import run_quietly
+from harness.runs.explain.forks import SavedFolder, fork, in_workers
+from harness.runs.prepare import prepare_again
+from harness.runs.shrink import SearchEnded, Signature
+from harness.runs.worker_pool import cores
+from harness.runtime.sim import SimCluster
+from harness.runtime.sim.random_stream import BITS
+
+RESULTS = {10: False, 11: True}
+"""The exit codes with which a child says whether it had the violation."""
+
+POLL_NS = 50 * MILLISECOND
+
+
+def result_of(record: RunRecord, signature: Signature) -> bool | None:
+    """Whether a run has the violation. None if the run could not be completed."""
+    if signature.found_ns(record) is not None:
+        return True
+    broken = record.ending.exit_code in (ExitCode.ENVIRONMENT, ExitCode.INTERNAL, ExitCode.USAGE)
+    return None if broken else False
+
+
+def margin_ns(plan: Plan) -> int:
+    """How long the load continues after the violation or the last fault: enough for elections."""
+    return max(SECOND, 3 * max(plan.spec.election_timeout_ms, default=0) * MILLISECOND)
+
+
+@dataclass(frozen=True, slots=True)
+class Continuations:
+    """Implements :data:`~harness.runs.explain.moments.Sampler` for simulated runs.
+
+    Attributes:
+        found_ns: when the original run showed the violation.
+        until: when the search must end, on the monotonic clock in seconds.
+    """
+
+    plan: Plan
+    signature: Signature
+    found_ns: int
+    until: float
+
+    def __call__(self, at_ns: int, numbers: range) -> Generator[bool | None]:
+        """Makes continuations on all cores. Their results do not depend on the number of cores.
+
+        Raises:
+            SearchEnded: the time is over.
+        """
+        # Each worker repeats the beginning of the run, so it should have several continuations.
+        jobs = min(cores(), (len(numbers) + 1) // 2)
+        with TemporaryDirectory(prefix="harness-") as scratch:
+            works = [
+                partial(self._work, at_ns, numbers[job::jobs], Path(scratch, str(job)))
+                for job in range(jobs)
+            ]
+            yield from in_workers(works, len(numbers), self._check_time)
+
+    def _check_time(self) -> None:
+        if monotonic() > self.until:
+            raise SearchEnded
+
+    def _work(
+        self, at_ns: int, numbers: range, out: Path, send: Callable[[bool | None], None]
+    ) -> None:
+        gc.freeze()  # Now the collector knows only the objects of this run.
+        worker = os.getpid()
+
+        def on_load(load: Load) -> None:
+            cluster = load.injector.cluster
+            assert isinstance(cluster, SimCluster)
+            # A fault that is planned for 0 would start before the queue reaches the moment.
+            load.injector.closed = at_ns == 0
+            cluster.loop.queue.at(load.injector.journal.origin_ns + at_ns, branch, load, cluster)
+
+        def branch(load: Load, cluster: SimCluster) -> None:
+            saved, generators = SavedFolder(out), _generators()
+            gc.freeze()  # A collection in a child would copy the memory that it shares.
+            for number in numbers:
+                if (child := fork()) == 0:
+                    # asyncio forgets the running loop in a new process.
+                    asyncio._set_running_loop(cluster.loop)
+                    name = f"continuation/{at_ns}/{number}"
+                    _vary(load, cluster, generators, derive(self.plan.spec.seed, name))
+                    self._end_in_time(load, cluster)
+                    return
+                send(RESULTS.get(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])))
+                saved.restore()
+            os._exit(0)  # The rest of the original run is not needed.
+
+        result = None
+        try:
+            run = replace(prepare_again(self.plan), on_load=on_load)
+            record = run_quietly(run, out, checkers=[self.signature.checker])
+            result = result_of(record, self.signature)
+        finally:
+            if os.getpid() != worker:
+                os._exit(next((code for code, it in RESULTS.items() if it is result), 1))
+        for _ in numbers:  # The run ended before the moment.
+            send(result)
+
+    def _end_in_time(self, load: Load, cluster: SimCluster) -> None:
+        """Ends the load shortly after the original violation and the last fault."""
+        injector, queue = load.injector, cluster.loop.queue
+        now_ns, records = injector.journal.now(), injector.records
+        ends = [records[it].ended_ns if it in records else None for it in injector.started]
+        last_ns = max((self.found_ns, *(now_ns if it is None else it for it in ends)))
+        if now_ns < last_ns + margin_ns(self.plan):
+            queue.at(queue.now_ns + POLL_NS, self._end_in_time, load, cluster)
+        else:
+            load.stop.set()
+            injector.stop()
+
+
+def _generators() -> list[random.Random]:
+    """The run's ordinary random generators: those of disks, clients and any workload."""
+    return [it for it in gc.get_objects() if type(it) is random.Random]
+
+
+def _vary(
+    load: Load, cluster: SimCluster, generators: list[random.Random], rng: random.Random
+) -> None:
+    """Changes all random choices from now on, and lets no further fault start."""
+    load.injector.closed = True
+    cluster.loop.queue.salt = salt = 1 + rng.getrandbits(BITS - 1)
+    for generator in generators:
+        # Each new seed depends on the generator's own state, and not on its place in the list.
+        generator.seed(generator.getrandbits(64) << BITS | salt)
+    if isinstance(pace := load.pace, Pace) and pace.rate > 0:
+        pace.shift_s = -rng.random() * pace.threads / pace.rate

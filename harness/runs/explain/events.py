@@ -1,0 +1,174 @@
+"""Names what happened in a period of a run, the likeliest trigger first."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from harness.core.explanation import Event
+from harness.core.faults import FaultRecord
+from harness.core.reachability import reachable
+from harness.core.run import RunRecord
+from harness.core.traces import TraceDamage, TraceLine, merged
+from harness.core.units import MILLISECOND
+from harness.core.values import show
+from harness.core.verdict import Anomaly
+from harness.reports.words import shorten
+from harness.runtime.sim.tap import Message
+from harness.store.load import find_traces, load_meta
+
+KINDS = (
+    "fault",
+    "damage",
+    "crash",
+    "cut",
+    "election",
+    "membership",
+    "restart",
+    "heal",
+    "witness call",
+    "duplicated message",
+    "late message",
+    "snapshot",
+    "lost message",
+    "call",
+    "message",
+    "commit",
+    "answer",
+)
+"""The kinds of events, the likeliest trigger first. Rare events come before frequent ones.
+
+A ``witness call`` is one of the operations that prove the violation.
+"""
+
+MOST = 12
+"""The largest number of events that a jump lists."""
+
+LATE_NS = 10 * MILLISECOND
+"""A message that takes longer is late. Without a fault, messages take less than a millisecond."""
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """The events of a run.
+
+    Attributes:
+        started: when the injection of each fault started, by id.
+        messages, tapped: what a repetition of a simulated run has shown.
+    """
+
+    record: RunRecord
+    anomaly: Anomaly
+    started: Mapping[str, int]
+    messages: Sequence[Message] = ()
+    tapped: Sequence[Event] = ()
+
+    def between(self, from_ns: int, to_ns: int) -> tuple[Event, ...]:
+        """The most notable events of a period."""
+        events = [*self.faults(), *self._traced(), *self._calls(from_ns, to_ns)]
+        events += map(self._with_fault, self.tapped)
+        for message in self.messages:
+            if message.sent_ns <= to_ns and from_ns <= max((message.sent_ns, *message.arrivals_ns)):
+                events += _message_events(message)
+        named = {it.node for it in self.anomaly.moments}
+        within = [it for it in events if from_ns <= it.at_ns <= to_ns]
+        within.sort(key=lambda it: (KINDS.index(it.kind), named.isdisjoint(it.nodes), it.at_ns))
+        return tuple(within[:MOST])
+
+    def active(self, at_ns: int) -> tuple[FaultRecord, ...]:
+        """The faults that had started at a moment, and had not ended."""
+        return tuple(
+            it
+            for it in self.record.faults
+            if it.id in self.started and self.started[it.id] < at_ns < (it.ended_ns or at_ns + 1)
+        )
+
+    def faults(self) -> Iterator[Event]:
+        """The start and the end of each fault."""
+        for fault in self.record.faults:
+            if fault.id not in self.started:
+                continue
+            name, nodes = f"{fault.kind} {fault.id}", self._hit(fault)
+            words = f"{name} began: {fault.words if fault.began_ns is not None else fault.error}"
+            yield Event(self.started[fault.id], "fault", words, nodes, fault.id)
+            if fault.healing_ns is not None:
+                yield Event(fault.healing_ns, "heal", f"{name} ended", nodes, fault.id)
+
+    def _hit(self, fault: FaultRecord) -> tuple[str, ...]:
+        """The nodes that a fault names or separates from the largest group, or else all nodes."""
+        nodes = self.record.plan.nodes if self.record.plan else ()
+        largest = max((reachable([fault], nodes, it) for it in nodes), key=len, default=())
+        return fault.hit or tuple(it for it in nodes if it not in largest) or nodes
+
+    def _with_fault(self, event: Event) -> Event:
+        """Adds the fault to an event if exactly one active fault names the event's node."""
+        faults = [it for it in self.active(event.at_ns) if event.nodes[0] in it.hit]
+        if event.fault or len(faults) != 1:
+            return event
+        words = f"{event.words} ({faults[0].kind} {faults[0].id})"
+        return replace(event, words=words, fault=faults[0].id)
+
+    def _traced(self) -> Iterator[Event]:
+        origin_ns = load_meta(self.record.folder).origin_monotonic_ns or 0
+        with suppress(TraceDamage):
+            for line in merged(find_traces(self.record.folder)):
+                if found := _trace_event(line):
+                    kind, words = found
+                    yield Event(line.t - origin_ns, kind, f"{line.node} {words}", (line.node,))
+
+    def _calls(self, from_ns: int, to_ns: int) -> Iterator[Event]:
+        for it in self.record.history.operations:
+            if it.start > to_ns or (it.end or it.start) < from_ns:
+                continue
+            key = "" if it.call.key is None else f" on {show(it.call.key)}"
+            call, nodes = f"{shorten(it.words())}{key} at {it.node}", (it.node or "",)
+            kind = "witness call" if it.index in self.anomaly.operations else "call"
+            yield Event(it.start, kind, f"{it.who} called {call}", nodes)
+            if it.end is not None:
+                yield Event(it.end, "answer", f"{it.who} got the answer to {call}", nodes)
+
+
+def _trace_event(line: TraceLine) -> tuple[str, str] | None:
+    """The kind and the words of an event in a trace. None if it is not worth a mention."""
+    match line.fields:
+        case {"e": "boot"}:
+            return "restart", "started again"
+        case {"e": "role", "role": "leader" | "candidate" as role, "term": term}:
+            return "election", f"became {role} in term {term}"
+        case {"e": "vote", "vote": str(vote), "term": term} if vote != line.node:
+            return "election", f"voted for {vote} in term {term}"
+        case {"e": "config", "voters": list(voters)}:
+            return "membership", f"changed its voters to {' '.join(map(str, voters))}"
+        case {"e": "snapshot", "index": index}:
+            return "snapshot", f"stored a snapshot up to entry {index}"
+        case {"e": "commit", "index": index}:
+            return "commit", f"committed entry {index}"
+    return None
+
+
+def _message_events(message: Message) -> Iterator[Event]:
+    """The departure and the arrivals of a message. Its fate is mostly decided when it leaves."""
+    delays_ns = [it - message.sent_ns for it in message.arrivals_ns]
+    delays = [f"{it / MILLISECOND:.1f} ms" for it in delays_ns]
+    if not delays:
+        kind, fate = "lost message", ", which never arrived"
+    elif len(delays) > 1:
+        kind, fate = (
+            "duplicated message",
+            f", which arrived after {' and again after '.join(delays)}",
+        )
+    elif delays_ns[0] > LATE_NS:
+        kind, fate = "late message", f", which arrived after {delays[0]}"
+    else:
+        kind, fate = "message", ""
+    nodes = source, target = message.source, message.target
+    yield Event(message.sent_ns, kind, f"{source} sent {message.kind} to {target}{fate}", nodes)
+    for number, at_ns in enumerate(message.arrivals_ns):
+        words = f"{target} received {message.kind} from {source}"
+        if number:
+            yield Event(at_ns, "duplicated message", f"{words} again", nodes)
+        elif delays_ns[0] > LATE_NS:
+            yield Event(at_ns, "late message", f"{words} after {delays[0]}", nodes)
+        else:
+            yield Event(at_ns, "message", words, nodes)

@@ -1,0 +1,174 @@
+"""Prepares the search for a stored run, and turns its estimates into an explanation."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from math import ceil, inf, log2
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness import reports
+from harness.core.errors import UsageError
+from harness.core.explanation import Explanation, Jump
+from harness.core.plan import Plan
+from harness.core.run import RunRecord
+from harness.core.units import SECOND
+from harness.core.verdict import Anomaly
+from harness.engine.conduct import Load, PreparedRun
+from harness.reports.words import folder_command
+from harness.runs.execute import run_quietly
+from harness.runs.explain import sentences
+from harness.runs.explain.continuations import Continuations
+from harness.runs.explain.events import Timeline
+from harness.runs.explain.moments import BESIDE_NS, Search, jumps
+from harness.runs.explain.prefixes import Prefixes
+from harness.runs.permission import confirm_run
+from harness.runs.prepare import plan_of, prepare_again
+from harness.runs.shrink import SearchEnded, Signature, first_violation
+from harness.runtime.sim import SimCluster
+from harness.runtime.sim.tap import Tap
+from harness.store import digest
+from harness.store.codec import to_json
+from harness.store.layout import EXPLANATION
+from harness.store.run import replace_file
+
+MOMENTS = 20
+SIMULATED_COUNT, REAL_COUNT = 50, 8
+"""The default number of runs for each moment."""
+
+SET_UP_S = 3.0
+"""About how long it takes to start and to remove real nodes."""
+
+
+@dataclass(slots=True)
+class Inquiry:
+    """The search for the moment at which one violation of a run became inevitable."""
+
+    signature: Signature
+    timeline: Timeline
+    search: Search
+    interrupted: bool = False
+
+    @classmethod
+    def of(
+        cls,
+        record: RunRecord,
+        *,
+        check: str | None = None,
+        moments: int = MOMENTS,
+        count: int | None = None,
+        until: float = inf,
+        yes: bool = False,
+    ) -> Inquiry:
+        """Prepares the search. ``until`` is its end, on the monotonic clock in seconds.
+
+        Raises:
+            UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
+        """
+        plan, signature = plan_of(record, yes=yes), first_violation(record, check)
+        if signature is None:
+            words = "no check found a violation" if check is None else f"{check} found no violation"
+            raise UsageError(f"{record.folder}: nothing to explain: {words}")
+        run = prepare_again(plan)
+        confirm_run(run)
+        found_ns = max(0, signature.found_ns(record) or 0)
+        anomaly = first_anomaly(record, signature)
+        if run.simulated:
+            timeline = _watch(run, record, anomaly)
+            starts = [it for it in timeline.started.values() if it <= found_ns]
+            marks = sorted({max(0, it + way * BESIDE_NS) for it in starts for way in (-1, 1)})
+            continuations = Continuations(plan, signature, found_ns, until)
+            end_ns = found_ns and found_ns + BESIDE_NS
+            search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
+        else:
+            timeline = Timeline(record, anomaly, _starts(plan, found_ns))
+            marks = sorted({0, *(it + 1 for it in timeline.started.values())})
+            prefixes = Prefixes(plan, signature, found_ns, until)
+            search = Search(prefixes, marks, marks[-1], moments, count or REAL_COUNT, True)
+        return cls(signature, timeline, search)
+
+    @property
+    def simulated(self) -> bool:
+        """Whether the run is simulated."""
+        return not self.search.only_marks
+
+    def effort(self) -> tuple[int, float]:
+        """About how many runs on real nodes the search makes at most, and in how many seconds."""
+        search, record = self.search, self.timeline.record
+        assert isinstance(search.sample, Prefixes)
+        faults = len(search.marks) - 1
+        runs = search.count * min(search.moments, 2 + ceil(log2(faults)) if faults else 1)
+        load_s = search.sample.plan_until(search.end_ns).spec.time_limit_s
+        return runs, runs * (SET_UP_S + load_s + (record.duration_ns - record.load_ns[1]) / SECOND)
+
+    def explain(self) -> Explanation | None:
+        """Searches until it is done, interrupted or out of time. None if no run had a result."""
+        complete = False
+        try:
+            self.search.run()
+            complete = True
+        except KeyboardInterrupt:
+            self.interrupted = True
+        except SearchEnded:
+            pass
+        estimates, plan = self.search.estimates(), self.timeline.record.plan
+        if not estimates:
+            return None
+        found = tuple(map(self._with_events, jumps(estimates)))
+        return Explanation(
+            self.signature.kind,
+            sentences.sentence(estimates, found, simulated=self.simulated, complete=complete),
+            sentences.method(simulated=self.simulated, scripted=bool(plan and plan.script)),
+            estimates,
+            found,
+            complete,
+        )
+
+    def _with_events(self, jump: Jump) -> Jump:
+        from_ns, to_ns, timeline = jump.before.at_ns, jump.after.at_ns, self.timeline
+        if self.simulated:
+            events = timeline.between(from_ns, to_ns)
+        else:  # The two sets of runs differ only in these faults.
+            starts = (it for it in timeline.faults() if it.kind == "fault")
+            events = tuple(it for it in starts if from_ns <= it.at_ns < to_ns)
+            from_ns = events[0].at_ns if events else from_ns
+        return replace(jump, events=events, during=tuple(it.id for it in timeline.active(from_ns)))
+
+
+def first_anomaly(record: RunRecord, signature: Signature) -> Anomaly:
+    """The earliest violation of a run that has this signature."""
+    results = (it for it in record.results if it.checker == signature.checker)
+    found = (it for result in results for it in result.anomalies if it.kind == signature.kind)
+    return min(found, key=lambda it: inf if it.at_ns is None else it.at_ns)
+
+
+def store(record: RunRecord, explanation: Explanation) -> Path:
+    """Writes explanation.json, and the report again. Returns the path of the report."""
+    content = to_json(explanation, format=EXPLANATION, indent=True)
+    replace_file(record.folder / EXPLANATION, content)
+    return reports.write(replace(record, explanation=explanation), record.folder)
+
+
+def _starts(plan: Plan, until_ns: int) -> dict[str, int]:
+    return {it.id: it.at_ns for it in plan.schedule if it.at_ns <= until_ns}
+
+
+def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:
+    """Repeats a simulated run to see its messages, and to make sure that it repeats exactly."""
+    watched: list[tuple[Load, Tap]] = []
+
+    def on_load(load: Load) -> None:
+        assert isinstance(load.injector.cluster, SimCluster)
+        watched.append((load, Tap(load.injector.cluster)))
+
+    with TemporaryDirectory(prefix="harness-") as scratch:
+        again = run_quietly(replace(run, on_load=on_load), Path(scratch), checkers=())
+    if again.interrupted:
+        raise KeyboardInterrupt
+    if again.digest != digest(record.folder):
+        raise UsageError(
+            f"The run does not repeat exactly. `{folder_command('replay', record.folder)}` says "
+            "why, and makes a new run that you can explain."
+        )
+    ((load, tap),) = watched
+    return Timeline(record, anomaly, load.injector.started, tap.messages, tap.events)

@@ -1,0 +1,193 @@
+"""Chooses the moments at which the probability of a violation is measured, and finds its jumps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+from itertools import combinations, pairwise
+from math import ceil, comb
+from typing import TypeAlias
+
+from harness.core.campaign import Share
+from harness.core.explanation import Estimate, Jump
+from harness.core.units import MILLISECOND
+
+CONFIDENCE = 0.95
+"""A rise counts as a jump from this confidence on."""
+
+LEAST_RISE = 0.15
+"""Smaller rises are not worth a closer look."""
+
+BESIDE_NS = 1_000
+"""How long before or after an event a moment lies that separates this event from all others."""
+
+Sampler: TypeAlias = Callable[[int, range], Generator[bool | None]]
+"""Makes the runs with the given numbers from a moment on. Yields whether each had the violation.
+
+None stands for a run without a result.
+"""
+
+
+@dataclass(slots=True)
+class Search:
+    """Measures some moments that are spread over the run, and then bisects the largest rise.
+
+    Attributes:
+        marks: moments to prefer, in order. They lie next to the starts of faults.
+        end_ns: the last moment. The first one is 0.
+        moments: the largest number of moments.
+        count: the largest number of runs for each moment.
+        only_marks: whether other moments than the marks cannot be measured.
+        observer: gets the moment and the result of each run.
+    """
+
+    sample: Sampler
+    marks: Sequence[int]
+    end_ns: int
+    moments: int
+    count: int
+    only_marks: bool = False
+    observer: Callable[[int, bool | None], None] = lambda _at_ns, _result: None
+    _results: dict[int, list[bool | None]] = field(default_factory=dict)
+
+    @property
+    def first_count(self) -> int:
+        """A moment gets no further runs if this number of runs all have the same result."""
+        return min(self.count, max(3 if self.only_marks else 5, ceil(self.count * 0.3)))
+
+    @property
+    def failed(self) -> int:
+        """The number of runs without a result."""
+        return sum(results.count(None) for results in self._results.values())
+
+    def estimates(self) -> tuple[Estimate, ...]:
+        """What is known so far, in order of time."""
+        shares = {
+            at_ns: Share(results.count(True), len(results) - results.count(None))
+            for at_ns, results in sorted(self._results.items())
+        }
+        return tuple(
+            Estimate(at_ns, share.tried, share.found, *share.interval)
+            for at_ns, share in shares.items()
+            if share.tried
+        )
+
+    def run(self) -> None:
+        """Does the search. If the sampler raises an exception, the results so far stay."""
+        for at_ns in self._spread():
+            self._measure(at_ns)
+            if self.only_marks and not any(self._results[self.end_ns]):
+                self._fill(self.end_ns, self.count)
+                if not any(self._results[self.end_ns]):
+                    return  # Not even all faults repeat the violation.
+        while True:
+            while len(self._results) < self.moments and (next_ns := self._next()) is not None:
+                self._measure(next_ns)
+            # The sentence rests on these moments, so they get all runs. That may move the jump.
+            short = [it for it in self._decisive() if len(self._results[it]) < self.count]
+            if not short:
+                return
+            for at_ns in short:
+                self._fill(at_ns, self.count)
+
+    def _spread(self) -> list[int]:
+        """The first moments: both ends, and evenly spaced ones, each moved to a mark nearby."""
+        steps = 1 if self.only_marks else max(1, self.moments * 2 // 5 - 1)
+        chosen = [self.end_ns, 0]
+        for step in range(1, steps):
+            even_ns = self.end_ns * step // steps
+            near = [it for it in self.marks if abs(it - even_ns) < self.end_ns / steps / 2]
+            chosen.append(min(near, key=lambda it: abs(it - even_ns), default=even_ns))
+        return [*dict.fromkeys(chosen)]
+
+    def _next(self) -> int | None:
+        """A moment within the largest rise that can be divided, or else within the widest gap."""
+        estimates = self.estimates()
+        steps = [*pairwise(estimates)]
+        rises = [it for it in steps if lasting_rise(estimates, *it) >= LEAST_RISE]
+        rises.sort(key=lambda it: -lasting_rise(estimates, *it))
+        if self.only_marks:
+            steps = rises[:1]  # Runs on real nodes take too long for more.
+        else:
+            steps = rises + sorted(steps, key=lambda it: it[0].at_ns - it[1].at_ns)
+        found = (self._between(before.at_ns, after.at_ns) for before, after in steps)
+        return next((it for it in found if it is not None and it not in self._results), None)
+
+    def _between(self, from_ns: int, to_ns: int) -> int | None:
+        if marks := [it for it in self.marks if from_ns < it < to_ns]:
+            return marks[len(marks) // 2]
+        if self.only_marks or to_ns - from_ns <= MILLISECOND:
+            return None
+        return (from_ns + to_ns) // 2
+
+    def _decisive(self) -> list[int]:
+        estimates = self.estimates()
+        ends = [*(largest_rise(estimates) or ()), *estimates[:1]]
+        ends += [it for jump in jumps(estimates) for it in (jump.before, jump.after)]
+        return [*dict.fromkeys(it.at_ns for it in ends)]
+
+    def _measure(self, at_ns: int) -> None:
+        self._fill(at_ns, self.first_count)
+        if len(set(self._results[at_ns])) > 1:
+            self._fill(at_ns, self.count)
+
+    def _fill(self, at_ns: int, count: int) -> None:
+        results = self._results.setdefault(at_ns, [])
+        with closing(self.sample(at_ns, range(len(results), count))) as sampled:
+            for result in sampled:
+                results.append(result)
+                self.observer(at_ns, result)
+
+
+def lasting_rise(estimates: Sequence[Estimate], before: Estimate, after: Estimate) -> float:
+    """How much the probability rose between two moments, without what it clearly lost later.
+
+    An earlier fault may have had a chance to cause the violation, which then passed.
+    """
+    later = (it.high for it in estimates if it.at_ns > after.at_ns)
+    return min((after.probability, *later)) - before.probability
+
+
+def largest_rise(estimates: Sequence[Estimate]) -> tuple[Estimate, Estimate] | None:
+    """The neighbouring moments with the largest lasting rise, even if chance may explain it."""
+    rises = [it for it in pairwise(estimates) if lasting_rise(estimates, *it) >= LEAST_RISE]
+    return max(rises, key=lambda it: lasting_rise(estimates, *it), default=None)
+
+
+def confidence(estimates: Sequence[Estimate], before: Estimate, after: Estimate) -> float:
+    """How certain it is that the probability is higher at ``after`` than at ``before``.
+
+    This is Fisher's exact test, one-sided. Any two moments could have been chosen, so the chance
+    of an accident is multiplied by the number of pairs (Bonferroni).
+    """
+    runs, violations = before.runs + after.runs, before.violations + after.violations
+    as_extreme = sum(
+        comb(after.runs, late) * comb(before.runs, violations - late)
+        for late in range(after.violations, min(after.runs, violations) + 1)
+    )
+    return max(0.0, 1 - as_extreme / comb(runs, violations) * comb(len(estimates), 2))
+
+
+def jumps(estimates: Sequence[Estimate]) -> list[Jump]:
+    """The significant rises that last, the largest first, without their events.
+
+    A jump spans as few moments as possible, and jumps do not overlap.
+    """
+
+    def rise(before: Estimate, after: Estimate) -> float:
+        return lasting_rise(estimates, before, after)
+
+    found: list[Jump] = []
+    pairs = sorted(
+        combinations(range(len(estimates)), 2),
+        key=lambda it: (it[1] - it[0], -rise(estimates[it[0]], estimates[it[1]])),
+    )
+    for before, after in ((estimates[one], estimates[other]) for one, other in pairs):
+        if rise(before, after) < max(LEAST_RISE, (after.probability - before.probability) / 2):
+            continue
+        if any(it.before.at_ns < after.at_ns and before.at_ns < it.after.at_ns for it in found):
+            continue
+        if (sure := confidence(estimates, before, after)) >= CONFIDENCE:
+            found.append(Jump(before, after, (), sure))
+    return sorted(found, key=lambda it: -rise(it.before, it.after))

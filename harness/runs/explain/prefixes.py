@@ -1,0 +1,72 @@
+"""Repeats a run on real nodes with only the first faults of its schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from time import monotonic
+
+from harness.core.errors import EnvironmentFailure
+from harness.core.plan import Plan
+from harness.core.units import SECOND
+from harness.runs.execute import run_quietly
+from harness.runs.explain.continuations import result_of
+from harness.runs.prepare import prepare_again
+from harness.runs.shrink import SearchEnded, Signature
+
+MARGIN_NS = 3 * SECOND
+"""How long the load continues after the original violation and the last fault."""
+
+
+@dataclass(slots=True)
+class Prefixes:
+    """Implements :data:`~harness.runs.explain.moments.Sampler` for runs on real nodes.
+
+    The attributes are those of :class:`~harness.runs.explain.continuations.Continuations`.
+    """
+
+    plan: Plan
+    signature: Signature
+    found_ns: int
+    until: float
+    _took_s: float = 0.0
+    _has_result: bool = False
+
+    def plan_until(self, at_ns: int) -> Plan:
+        """The plan with only the faults that start before a moment."""
+        plan = self.plan
+        schedule = tuple(it for it in plan.schedule if it.at_ns < at_ns)
+        last_ns = max((self.found_ns, *(it.at_ns + it.duration_ns for it in schedule)))
+        load_s = min(plan.spec.time_limit_s, (last_ns + MARGIN_NS) / SECOND)
+        return replace(plan, schedule=schedule, spec=replace(plan.spec, time_limit_s=load_s))
+
+    def __call__(self, at_ns: int, numbers: range) -> Generator[bool | None]:
+        """Makes runs one after the other, each with its own seed.
+
+        Raises:
+            SearchEnded: the time is too short for another run.
+            EnvironmentFailure: the first run could not be made.
+            KeyboardInterrupt: the user interrupted a run.
+        """
+        plan = self.plan_until(at_ns)
+        for number in numbers:
+            began = monotonic()
+            if began + self._took_s > self.until:
+                raise SearchEnded
+            yield self._once(replace(plan, spec=replace(plan.spec, seed=plan.spec.seed + number)))
+            self._took_s = monotonic() - began
+
+    def _once(self, plan: Plan) -> bool | None:
+        with TemporaryDirectory(prefix="harness-") as scratch:
+            run = prepare_again(plan)
+            record = run_quietly(run, Path(scratch), checkers=[self.signature.checker])
+        if record.interrupted:
+            raise KeyboardInterrupt
+        result = result_of(record, self.signature)
+        if result is None and not self._has_result:
+            raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
+        self._has_result = True
+        # A run in which a fault could not be injected says nothing about this fault.
+        return None if not result and any(it.began_ns is None for it in record.faults) else result
