@@ -154,6 +154,7 @@ class Driver:
             "settled": raft.members.settled,
             "config": raft.members.index,
             "last": raft.log.last,
+            "last_term": raft.log.last_term,
             "commit": raft.commit,
             "applied": self.node.applied,
             "snapshot": raft.snapshot.index,

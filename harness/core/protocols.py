@@ -122,6 +122,23 @@ class HasLeader(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class LogStatus:
+    """The current term of a node, and the term and the index of the last entry in its log."""
+
+    term: int
+    last_term: int
+    last_index: int
+
+
+@runtime_checkable
+class ReportsLogs(HasLeader, Protocol):
+    """A target whose nodes report where their logs end."""
+
+    async def logs(self, cluster: Cluster, timeout_s: float) -> Mapping[str, LogStatus]:
+        """The end of the log of each node that answered in time."""
+
+
+@dataclass(frozen=True, slots=True)
 class Members:
     """The members of a system: voters, and learners, which only receive the log."""
 
@@ -434,6 +451,8 @@ class FaultContext:
     """The packets on each link shortly before the fault. Empty if they were not counted."""
     left_s: Callable[[], float] = lambda: inf
     """How much longer the fault may wait for the system, so that the run ends in time."""
+    burst: Callable[[str, int], None] = lambda _node, _calls: None
+    """Makes a number of additional calls of the workload at a node, without waiting for them."""
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""

@@ -207,6 +207,7 @@ class Worker:
     route: Route | None = None
     _sessions: dict[str, _Session] = field(default_factory=dict)
     _processes: int = 0
+    _extra_calls: asyncio.TaskGroup | None = None
 
     async def run(
         self,
@@ -228,7 +229,11 @@ class Worker:
         try:
             with first_cause():
                 async with asyncio.TaskGroup() as extra_calls:
-                    await self._run(extra_calls, until_s, busy, stopped, is_avoided)
+                    self._extra_calls = extra_calls
+                    try:
+                        await self._run(extra_calls, until_s, busy, stopped, is_avoided)
+                    finally:
+                        self._extra_calls = None
         finally:
             for session in self._sessions.values():
                 if session.client is not None:
@@ -266,10 +271,7 @@ class Worker:
             if call is None:
                 return
             node = self.route.choose(call, due_s, is_taken) if self.route else self.node
-            for _ in range(self.pace.extra(self.thread)):
-                # These calls overlap, so each needs its own process.
-                if other := self.workload.next(self.thread):
-                    extra_calls.create_task(self._once(self._new_process(), node, other))
+            self.burst(node, self.pace.extra(self.thread))
             session = self._sessions.get(node)
             if session is None or session.busy:
                 session = self._sessions[node] = _Session(self._new_process())
@@ -282,6 +284,13 @@ class Worker:
                 session.busy = True
                 task = extra_calls.create_task(self._call(session, node, call))
                 await asyncio.wait([task], timeout=wait_s)
+
+    def burst(self, node: str, calls: int) -> None:
+        """Begins a number of additional calls at a node. Does nothing once the thread has ended."""
+        for _ in range(calls):
+            # These calls overlap, so each needs its own process.
+            if self._extra_calls is not None and (call := self.workload.next(self.thread)):
+                self._extra_calls.create_task(self._once(self._new_process(), node, call))
 
     def _new_process(self) -> int:
         self._processes += 1

@@ -293,6 +293,9 @@ async def _load(
                     pairs=pairs,
                     route=None if run.simulated else Route(node, run.plan.nodes),
                 )
+                # A script already contains the calls that faults asked for.
+                if thread == 0 and not isinstance(workload, Scripted):
+                    injector.burst = worker.burst
                 calls = worker.run(
                     spec.time_limit_s, injector.needs_load, stop.is_set, injector.is_avoided
                 )

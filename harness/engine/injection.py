@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -51,6 +51,7 @@ class Injector:
     Attributes:
         records: the record of each fault that has begun or failed, by the fault's id.
         done: whether all faults are over.
+        burst: see :attr:`FaultContext.burst`.
         started: when the injection of each fault started. It may hit a node much later.
         closed: if this is set, no further fault starts. Active faults end as planned.
     """
@@ -61,6 +62,7 @@ class Injector:
     journal: Journal
     records: dict[str, FaultRecord] = field(default_factory=dict)
     done: bool = False
+    burst: Callable[[str, int], None] = lambda _node, _calls: None
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
     _begun: bool = False
@@ -173,7 +175,7 @@ class Injector:
     async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
         context = FaultContext(
-            self.cluster, self.target, step.id, self._claims, traffic, self._time.left_s
+            self.cluster, self.target, step.id, self._claims, traffic, self._time.left_s, self.burst
         )
         record = FaultRecord(
             id=step.id,

@@ -6,12 +6,13 @@ They read a node's status, change the members, transfer the leadership, or compa
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 
 import msgspec
 
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
-from harness.core.protocols import Members
+from harness.core.protocols import LogStatus, Members
 from harness.target.adapters.http import Broken, NotSent, connect, query
 from harness.target.options import CLIENT_PORT
 
@@ -36,6 +37,8 @@ class Status(msgspec.Struct):
     commit: int
     wall_ns: int
     monotonic_ns: int
+    last: int = 0
+    last_term: int = 0
 
 
 async def status_of(cluster: Cluster, node: str, timeout_s: float = STATUS_S) -> Status | None:
@@ -51,6 +54,11 @@ async def status_of(cluster: Cluster, node: str, timeout_s: float = STATUS_S) ->
 class OperatorRequests:
     """Sends an operator's requests to the nodes. Implements
     :class:`harness.core.protocols.HasMembership`, ``HasTransfer`` and ``HasCompaction``."""
+
+    async def logs(self, cluster: Cluster, timeout_s: float) -> Mapping[str, LogStatus]:
+        """The end of the log of each node that answers in time."""
+        found = await asyncio.gather(*(status_of(cluster, it, timeout_s) for it in cluster.nodes))
+        return {it.node: LogStatus(it.term, it.last_term, it.last) for it in found if it}
 
     async def members(self, cluster: Cluster, timeout_s: float) -> Members | None:
         """The current members. None if no leader serves, or if a change is not committed yet.
