@@ -17,6 +17,7 @@ from harness.reports import lanes
 from harness.reports.figures import OUTCOMES, Figures
 from harness.reports.model import Report
 from harness.reports.palette import MARK, TINT, fault_colour
+from harness.reports.probability import Curve
 from harness.reports.words import clean, counted, shorten, split_words
 
 WORDS = ("ok", "failed", "unknown")
@@ -61,6 +62,7 @@ def data(report: Report, figures: Figures) -> str:
             [clean(it.node), it.role, it.term, it.start / SECOND, it.end / SECOND, it.sure]
             for it in record.roles
         ],
+        "curve": report.curve and _curve(report.curve),
         "rivals": [
             [it.words, it.start / SECOND, it.end / SECOND]
             for it in lanes.rivals(record.roles, record.uncertainty_ns)
@@ -177,6 +179,17 @@ def value_text(item: Operation) -> str:
         return shorten(item.words(), VALUE)
     filled = item.outcome is Outcome.OK and isinstance(item.result, tuple)
     return shorten(show(item.result if filled else call.value), VALUE)
+
+
+def _curve(curve: Curve) -> dict[str, object]:
+    return {
+        "points": [[it.at_ns / SECOND, it.probability, it.low, it.high] for it in curve.points],
+        "rises": [[it.start / SECOND, it.end / SECOND] for it in curve.rises],
+        "labels": [
+            [it.start / SECOND, it.end / SECOND, it.trigger / SECOND, it.label]
+            for it in curve.labelled
+        ],
+    }
 
 
 def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:

@@ -39,6 +39,9 @@ MOST_EVENTS = 8
 They show where the operations of a counterexample are in a recorded history.
 """
 
+_GLUE = "\0"
+"""Stands for a space at which a line must not end. The texts of a report do not contain it."""
+
 
 def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
     """The lines at the end of a run's output, with the verdict.
@@ -54,7 +57,11 @@ def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
     out += _wrapped(report.level_line)
     if report.causes:
         out += _wrapped(f"Likely cause: {' '.join(report.causes)}")
+    if report.curve is not None:
+        out += _wrapped(f"When it went wrong: {report.curve.sentence}")
     out += _wrapped(" ".join(words for words in report.notes if words not in report.headline))
+    if report.outcome is RunOutcome.BROKEN or (record.settings and record.settings.error):
+        out += _settings(report)
     if example is not None:
         out += ["", *_picture(example)]
     elif report.anomaly is not None and not report.anomaly.transactions:
@@ -84,6 +91,17 @@ def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
         rows.append(("Repeat it by hand", clean(path_words(script))))
     rows += [(command.label, command.text) for command in report.commands]
     return (*out, *columns(rows))
+
+
+def _settings(report: Report) -> list[str]:
+    """The settings. A line ends between two of them, unless one is too long for a line."""
+    items = [f"{name}: {text};" for name, text in report.settings]
+    items = [it.replace(" ", _GLUE) if len(it) <= WIDTH - 2 else it for it in items]
+    known = " ".join(items).removesuffix(";")
+    words = ". ".join(filter(None, (known, report.unknown_settings)))
+    text = words and f"Settings: {words}"
+    lines = textwrap.wrap(text, WIDTH - 2, break_on_hyphens=False)
+    return [f"  {it.replace(_GLUE, ' ')}" for it in lines]
 
 
 def _proof(proof: Proof) -> list[str]:

@@ -63,6 +63,7 @@ def render(report: Report) -> str:
         else None,
         picture_inside=lanes.around(record, inside, "nodes") if inside else None,
         picture_run=overview.draw(report, found, "run-still"),
+        picture_probability=overview.probability(report, "run-still-probability"),
         caption=_caption(report),
         promises=PROMISES,
         figures=found,

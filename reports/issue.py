@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 
 from harness.reports.model import Report
+from harness.reports.probability import Curve
 from harness.reports.textline import sentences
 from harness.reports.words import clean, counted
 
@@ -33,11 +34,23 @@ def text(report: Report) -> str:
         "\n".join(f"- {clean(step)}" for step in steps),
         "\n".join(f"- during {it.id}: {it.kind} {it.words}" for it in faults[:MOST_STEPS]),
         " ".join(("Likely cause:", *report.causes)) if report.causes else "",
+        _when(report.curve) if report.curve else "",
+        "Settings:" if report.settings else "",
+        # In a code block, Markdown leaves the values as they are.
+        "\n".join(f"    {name}: {value}" for name, value in report.settings),
         f"Cluster: {counted(len(plan.nodes), 'node')} ({plan.runtime}). Versions: {versions}.",
         script and f"To repeat it by hand:\n\n{script}",
         f"To reproduce it with Quorum Harness:\n\n    {report.commands[0].text}",
     ]
     return "\n\n".join(clean(part, keep="\n") for part in parts if part)
+
+
+def _when(curve: Curve) -> str:
+    """When the violation became inevitable, the largest jumps, and how they were measured."""
+    lines = [f"When it went wrong: {curve.sentence}", ""]
+    for rise in curve.labelled:
+        lines += [f"- {rise.sentence}", *(f"  - {it}" for it in rise.events)]
+    return "\n".join([*lines, *[""] * bool(curve.rises), curve.method]).strip()
 
 
 MOST_STEPS = 8

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
+from harness.core.explanation import Explanation
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult
@@ -21,8 +22,8 @@ def json_line(record: RunRecord) -> str:
 
     Its keys are ``verdict``, ``exit_code``, ``run``, ``seed`` (null for a recorded history),
     ``sentence``, ``checkers``, ``stats``, ``noticed`` (a violation that the live check found),
-    ``digest`` (a hash of the recorded data) and ``report``. The line has only ASCII characters, so
-    values cannot control the terminal.
+    ``digest`` (a hash of the recorded data), ``report``, and those of :func:`context_data`. The
+    line has only ASCII characters, so values cannot control the terminal.
     """
     counts = Counts(*record.history.outcomes())
     faults, noticed = record.faults, record.noticed
@@ -51,8 +52,28 @@ def json_line(record: RunRecord) -> str:
         "noticed": noticed and {**asdict(noticed), "key": _key(noticed.key)},
         "digest": record.digest or None,
         "report": None if path is None else path_words(path),
+        **context_data(record),
     }
     return json.dumps(data, ensure_ascii=True)
+
+
+def context_data(record: RunRecord) -> dict[str, object]:
+    """The keys ``settings``, ``settings_error`` and ``explanation``. Each can be null."""
+    settings = record.settings
+    return {
+        "settings": dict(settings.values) if settings and settings.values else None,
+        "settings_error": settings.error if settings and settings.error else None,
+        "explanation": record.explanation and explanation_data(record.explanation),
+    }
+
+
+def explanation_data(explanation: Explanation) -> dict[str, object]:
+    """The result of ``harness explain`` as data for JSON. Each estimate has its probability."""
+    data = asdict(explanation)
+    ends = (jump[end] for jump in data["jumps"] for end in ("before", "after"))
+    for it in (*data["estimates"], *ends):
+        it["probability"] = it["violations"] / it["runs"] if it["runs"] else None
+    return data
 
 
 def _key(key: Value) -> str | None:

@@ -33,6 +33,10 @@ def render(report: Report) -> str:
     workload = clean(plan.spec.workload) if plan else "file"
     classname = f"harness.{target}.{workload}".replace(" ", "_")
     suite = ET.Element("testsuite", name=classname, timestamp=clean(record.started_utc)[:19])
+    if report.settings:
+        properties = ET.SubElement(suite, "properties")
+        for name, value in report.settings:
+            ET.SubElement(properties, "property", name=name, value=value)
     for result in record.results:
         case = add_case(suite, classname, result.checker, _seconds(result))
         if result.verdict is Verdict.INVALID:

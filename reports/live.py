@@ -61,7 +61,7 @@ class LiveView:
             event.record.error or (event.record.ended_ns is not None and not event.record.proven)
         )
         if failed or isinstance(event, RunStarted | Noted | ViolationNoticed):
-            for line in lines_of(event):
+            for line in lines_of(event, progress):
                 self._say(line)
         if isinstance(event, RunStarted):
             self._live.start()

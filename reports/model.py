@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from harness.checker.explain.causes import causes
@@ -12,21 +12,21 @@ from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
-from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
+from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
+from harness.reports.commands import Command, commands_for
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.isolation import Isolation, Proof, isolation_of
+from harness.reports.probability import Curve
 from harness.reports.words import (
     clean,
     count,
     counted,
-    folder_command,
     joined,
     noticed_words,
     path_words,
-    run_command,
     shorten,
 )
 
@@ -99,15 +99,6 @@ class FaultView:
 
 
 @dataclass(frozen=True, slots=True)
-class Command:
-    """A command for the reader: a label, the whole command, and what it does."""
-
-    label: str
-    text: str
-    does: str
-
-
-@dataclass(frozen=True, slots=True)
 class Report:
     """The content of a report on a run or a recorded history. All views show it.
 
@@ -123,6 +114,9 @@ class Report:
         counterexample: the operations that prove the violation. None if the violation is not about
             operations of clients, or is about transactions.
         isolation: the levels and proofs, if the history consists of transactions.
+        curve: when the violation became inevitable, if ``harness explain`` was run.
+        settings: the name and the value of each setting of the clients.
+        unknown_settings: why settings are unknown, and what to do. Empty if all are known.
     """
 
     record: RunRecord
@@ -138,6 +132,14 @@ class Report:
     others: tuple[Anomaly, ...]
     counterexample: Counterexample | None
     isolation: Isolation | None = None
+    curve: Curve | None = None
+    settings: tuple[tuple[str, str], ...] = ()
+    unknown_settings: str = ""
+
+    @property
+    def next_step(self) -> Command | None:
+        """The command that helps most. None if there are no commands."""
+        return next((it for it in self.commands if it.is_next), None)
 
     @property
     def proof(self) -> Proof | None:
@@ -175,12 +177,16 @@ def build(run: RunRecord | Report) -> Report:
     during = (History(called_during(operations, [fault])) for fault in run.faults)
     proven = [fault for fault in run.faults if fault.took_effect.holds]
     found = () if anomaly is None else (*map(clean, causes(run, anomaly)), *_needed_faults(run))
+    commands = commands_for(run, has_cause=bool(found))
+    settings, unknown_settings = _settings(run)
+    # After a check with a weaker promise, the run may have no violation to explain.
+    explanation = run.explanation if anomaly else None
     return Report(
         record=run,
         headline=shorten(run.ending.sentence),
         causes=found,
-        notes=_notes(run, anomaly, found),
-        commands=_commands(run),
+        notes=_notes(run, anomaly, found, commands),
+        commands=commands,
         counts=Counts(*run.history.outcomes()),
         faults=tuple(
             FaultView(fault, Counts(*called.outcomes()))
@@ -192,6 +198,9 @@ def build(run: RunRecord | Report) -> Report:
         others=others,
         counterexample=None if anomaly is None else counterexample_of(run, anomaly),
         isolation=isolation_of(run),
+        curve=Curve.of(explanation) if explanation else None,
+        settings=settings,
+        unknown_settings=unknown_settings,
     )
 
 
@@ -277,39 +286,16 @@ def _pick(
     return *shown, tuple(it for it in others if it.sentence != shown[1].sentence)
 
 
-def _commands(record: RunRecord) -> tuple[Command, ...]:
-    """What the reader can do next with a run, or with a recorded history."""
-    plan, outcome = record.plan, record.ending.outcome
-    found = []
-    if plan is not None:
-        again = run_command(plan) if plan.follows else folder_command("replay", record.folder)
-        words = "Repeats the faults and calls in a new cluster."
-        words = "Repeats the calls." if plan.runtime == "none" else words
-        found.append(Command("Reproduce this run", again, words))
-        if outcome is RunOutcome.PASSED and plan.follows:
-            words = "Makes 20 runs with different seeds."
-            found.append(Command("Try more seeds", f"{again} --test-count 20", words))
-        if outcome is RunOutcome.INCONCLUSIVE and plan.follows:
-            spec = plan.spec
-            more = replace(
-                spec,
-                rate=max(spec.rate, RunSpec().rate) if spec.rate else 0,
-                time_limit_s=max(2 * spec.time_limit_s, RunSpec().time_limit_s),
-            )
-            words = "Sends more requests over a longer time."
-            found.append(Command("Test more", run_command(replace(plan, spec=more)), words))
-    if record.history.operations:
-        check = folder_command("check", record.folder)
-        longer, words = "", "Checks the recorded operations. Starts no cluster."
-        if outcome is RunOutcome.UNDECIDED and any(it.limit for it in record.results):
-            longer, words = " --timeout 600", "Allows ten minutes instead of one."
-        label = f"Check the {'saved run' if plan else 'history'} again"
-        found.append(Command(label, f"{check}{longer}", words))
-        if outcome is RunOutcome.BROKEN and plan is not None:
-            words = "Finds the fewest faults and calls that still fail."
-            smaller = folder_command("shrink", record.folder)
-            found.append(Command("Make it smaller", smaller, words))
-    return tuple(found)
+def _settings(record: RunRecord) -> tuple[tuple[tuple[str, str], ...], str]:
+    """The settings of a run, and a sentence that says why some or all are unknown."""
+    plan, settings = record.plan, record.settings
+    if settings is None:  # a run of an earlier version, or one that ended before the load
+        settings = Settings(advice=ADVICE.format("client") if plan and plan.spec.client else "")
+    values = tuple((clean(name), clean(text)) for name, text in settings.values.items())
+    why = settings.error
+    if record.ending.outcome is RunOutcome.BROKEN:
+        why = why or settings.advice
+    return values, why and clean(f"{'Others are unknown' if values else 'unknown'}. {why}")
 
 
 def _left_out(record: RunRecord) -> list[str]:
@@ -321,8 +307,19 @@ def _left_out(record: RunRecord) -> list[str]:
     return [f"There was no time for {number}. Raise --time-limit."]
 
 
+def _unclear_cause(record: RunRecord, commands: tuple[Command, ...]) -> list[str]:
+    """Says that no cause was found, unless the explanation of the run names a trigger."""
+    if record.explanation and any(jump.events for jump in record.explanation.jumps):
+        return []
+    helpful = (it for it in commands if it.is_next and it is not commands[0])
+    return ["The cause is not clear.", *(f"“{it.label}” can narrow it down." for it in helpful)]
+
+
 def _notes(
-    record: RunRecord, anomaly: Anomaly | None, found_causes: tuple[str, ...]
+    record: RunRecord,
+    anomaly: Anomaly | None,
+    found_causes: tuple[str, ...],
+    commands: tuple[Command, ...],
 ) -> tuple[str, ...]:
     plan, notes = record.plan, list[str]()
     unread = [f"{words}." for words in (record.ending.adequacy.unread,) if words]
@@ -340,7 +337,7 @@ def _notes(
             if record.noticed is not None:
                 notes.append(noticed_words(record.noticed))
             if anomaly and not found_causes and plan and (single or record.faults):
-                notes.append("The cause is not clear. “Make it smaller” can narrow it down.")
+                notes += _unclear_cause(record, commands)
             if plan and plan.promise:
                 notes.append(clean(f"{plan.spec.target} promises {plan.promise}."))
             notes += unread

@@ -12,12 +12,16 @@ from harness.reports import lanes
 from harness.reports.figures import Figures
 from harness.reports.model import Report
 from harness.reports.palette import fault_colour
-from harness.reports.svg import Picture
+from harness.reports.probability import percent
+from harness.reports.svg import Picture, text_width
+from harness.reports.words import shorten
 
 WIDTH = lanes.WIDTH
 LEFT = lanes.LEFT
 RIGHT = lanes.WIDTH - lanes.EDGE
 HEIGHT = 170.0
+LABEL = 18.0
+"""The height of the row for the label of a jump."""
 
 
 def draw(report: Report, figures: Figures, name: str) -> tuple[Markup, ...]:
@@ -29,6 +33,40 @@ def draw(report: Report, figures: Figures, name: str) -> tuple[Markup, ...]:
             _rate(report, figures, f"{name}-rate"),
         ]
     return tuple(picture for picture in pictures if picture is not None)
+
+
+def probability(report: Report, name: str) -> Markup | None:
+    """Draws the probability of the violation, on the time axis of the other pictures."""
+    curve, end = report.curve, _end(report)
+    if curve is None or not curve.points:
+        return None
+    picture = Picture(name, "lanes")
+    top = 18 + LABEL * len(curve.labelled)
+
+    def place(share: float) -> float:
+        return HEIGHT - 6 - share * (HEIGHT - 6 - top)
+
+    _background(picture, report, [(percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
+    for rise in curve.rises:
+        left, right = _x(rise.start, end), _x(rise.end, end)
+        picture.rect("jump", min(left, right - 3), top, max(right - left, 3), HEIGHT - top)
+    for row, rise in enumerate(curve.labelled):
+        picture.line("flag", _x(rise.trigger, end), 8 + LABEL * row, _x(rise.trigger, end), HEIGHT)
+    points = [(_x(it.at_ns, end), it) for it in curve.points]
+    edge = [(x, it.high) for x, it in points] + [(x, it.low) for x, it in reversed(points)]
+    picture.path("band", "M" + "L".join(f"{x:.1f} {place(it):.1f}" for x, it in edge) + "Z")
+    line = (f"{x:.1f} {place(it.probability):.1f}" for x, it in points)
+    picture.path("curve", "M" + "L".join(line))
+    for x, it in points:
+        picture.line("interval", x, place(it.low), x, place(it.high))
+        picture.add("circle", {"class": "estimate", "cx": x, "cy": place(it.probability), "r": 3})
+    for row, rise in enumerate(curve.labelled):
+        x, letter = _x(rise.trigger, end), text_width("x", 12)
+        is_right = RIGHT - x >= min(text_width(rise.label, 12) + 6, x - LEFT)
+        words = shorten(rise.label, int(((RIGHT - x if is_right else x - LEFT) - 6) / letter))
+        anchor = "start" if is_right else "end"
+        picture.text("flag", x + (6 if is_right else -6), 20 + LABEL * row, words, anchor)
+    return picture.markup(WIDTH, HEIGHT + 24, curve.title, curve.description)
 
 
 def _latency(report: Report, figures: Figures, name: str) -> Markup:
@@ -82,7 +120,7 @@ def _background(picture: Picture, report: Report, ticks: Sequence[tuple[str, flo
             picture.rect(f"tint {fault_colour(fault.kind)}", left, 8, right - left, HEIGHT - 8)
     step = lanes.tick_step(end, 12)
     for number in range(end // step + 1):
-        x = _x(number * step, end)
+        x = min(_x(number * step, end), WIDTH - 22)
         picture.text("time", x, HEIGHT + 16, f"{number * step / SECOND:g} s", "middle")
     if report.violation_ns is not None:
         x = _x(report.violation_ns, end)

@@ -31,6 +31,7 @@ from harness.reports.words import (
 
 COUNTS_EVERY_NS = 10 * SECOND
 OK, FAIL, INFO = OUTCOMES
+SET_UP = "set-up".ljust(len(stamp(0)))
 
 
 class PlainView:
@@ -46,7 +47,7 @@ class PlainView:
 
     def show(self, event: RunEvent, progress: Progress) -> None:
         """Writes the lines of an event."""
-        for line in lines_of(event):
+        for line in lines_of(event, progress):
             self._say(line)
         match event:
             case OperationEnded(at_ns) | NodesSampled(at_ns) if at_ns >= self._next_counts_ns:
@@ -63,12 +64,19 @@ class PlainView:
         """Does nothing. Only the other view, the live panel, has something to remove."""
 
 
-def lines_of(event: RunEvent) -> list[str]:
-    """The lines for an event. Frequent events, such as operations, have none."""
+def lines_of(event: RunEvent, progress: Progress) -> list[str]:
+    """The lines for an event. Frequent events, such as operations, have none.
+
+    Times count from the start of the load, as in the report. So lines of the set-up have none.
+    """
     match event:
         case RunStarted(plan, folder):
             notes = plan.notes[1:]
             return [options_line(plan), runtime_line(plan), *notes, f"folder {path_words(folder)}"]
+        case PhaseBegan(_, "set-up"):
+            return [f"{SET_UP}  the clock starts when the cluster serves"]
+        case Noted(_, words) if progress.phase == "set-up":
+            return [f"{SET_UP}  {words}"]
         case PhaseBegan(at_ns, words) | Noted(at_ns, words):
             pass
         case FaultChanged(at_ns, record):

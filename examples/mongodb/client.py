@@ -37,9 +37,10 @@ class Store:
 
     def settings(self) -> dict[str, Any]:
         options = self.keys.database.client.options
+        default = self.admin.command("getDefaultRWConcern")
         return {
-            "write concern": self.keys.write_concern.document or "the server's default",
-            "read concern": self.keys.read_concern.level or "the server's default",
+            "write concern": self.keys.write_concern.document or default["defaultWriteConcern"],
+            "read concern": self.keys.read_concern.level or default["defaultReadConcern"]["level"],
             "read preference": self.keys.read_preference.mongos_mode,
             "retries": {"writes": options.retry_writes, "reads": options.retry_reads},
             "server": f"MongoDB {self.admin.command('buildInfo')['version']}",

@@ -26,7 +26,7 @@ _LONGEST_SEARCHED = 2000
 _DEEPEST = 3
 
 HIDDEN = "***"
-ADVICE = "Add a method settings() to the {} that returns them as a dict."
+ADVICE = "Add settings() to the {}, and return them as a dict."
 """How the user can provide the settings. The placeholder is ``client`` or ``target``."""
 
 _SECRET = (
@@ -127,7 +127,8 @@ def _value(name: object, value: object, depth: int = 0) -> str:
         pairs = islice(value.items(), MOST)
         items = [f"{_text(key)}={_value(key, it, depth + 1)}" for key, it in pairs]
     elif isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str):
-        items = [_text(value[0]), _value(*value, depth=depth + 1)]  # may be a name and its value
+        # This may be a name and its value, as in a list of headers.
+        items = [_text(value[0]), _value(value[0], value[1], depth + 1)]
     else:
         items = [_value("", it, depth + 1) for it in islice(value, MOST)]
     words = ", ".join([*items, *["…"] * (len(value) > MOST)])

@@ -20,6 +20,12 @@ const zoom = {
   },
 };
 
+// Shows a jump of the probability, with as much time before and after it.
+function showJump(button) {
+  const from = +button.dataset.from, to = +button.dataset.to, room = Math.max(0.005, to - from);
+  zoomTo(from - room, to + room);
+}
+
 const THEMES = ['auto', 'light', 'dark'];
 let theme = 0;
 function setTheme(number) {
@@ -169,6 +175,7 @@ async function begin() {
   element('theme').addEventListener('click', () => setTheme((theme + 1) % 3));
   document.querySelectorAll('[data-copy]').forEach(button => button.addEventListener('click', () => copy(button)));
   document.querySelectorAll('[data-zoom]').forEach(button => button.addEventListener('click', () => zoom[button.dataset.zoom]()));
+  document.querySelectorAll('[data-from]').forEach(button => button.addEventListener('click', () => showJump(button)));
   addEventListener('keydown', pressed);
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   let waiting = 0;

@@ -81,11 +81,12 @@ const axis = more => ({
   ticks: { stroke: () => colour('line'), width: 1 }, font: FONT, ...more,
 });
 
-function plot(id, height, series, data, { y = {}, scale = {}, draw = null } = {}) {
-  const drawing = draw ? [{ hooks: { draw: made => clipped(made, (...canvas) => draw(made, ...canvas)) } }] : [];
+// `draw` paints below the line of the violation, and `above` over it.
+function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above = null } = {}) {
+  const layer = paint => paint ? [{ hooks: { draw: made => clipped(made, (...canvas) => paint(made, ...canvas)) } }] : [];
   const made = new uPlot({
     width: plotWidth(), height, legend: { show: false }, padding: [8, 22, 0, 0],
-    plugins: [...drawing, shading],
+    plugins: [...layer(draw), shading, ...layer(above)],
     cursor: {
       y: false, points: { show: false },
       drag: { x: true, y: false, setScale: false },
@@ -103,7 +104,7 @@ function plot(id, height, series, data, { y = {}, scale = {}, draw = null } = {}
     },
     scales: { x: { time: false, min: 0, max: run.duration, auto: false }, y: { auto: false, ...scale } },
     axes: [
-      axis({ size: 30, gap: 3, ...(run.timed ? {} : { incrs: WHOLE }), values: (_, at) => at.map(value => +value.toFixed(6) + (run.timed ? ' s' : '')) }),
+      axis({ size: 30, gap: 3, space: (_, __, from, to) => to - from < 2 ? 80 : 50, ...(run.timed ? {} : { incrs: WHOLE }), values: (_, at) => at.map(value => +value.toFixed(6) + (run.timed ? ' s' : '')) }),
       axis({ size: 74, gap: 6, ...y }),
     ],
     series: [{}, ...series],
@@ -124,6 +125,55 @@ function lane(plot, from, to, row, draw) {
   const right = Math.min(box.left + box.width + 2, plot.valToPos(to, 'x', true));
   if (right <= box.left || left >= box.left + box.width) return;
   draw(left, Math.max(right - left, 1), plot.valToPos(row, 'y', true));
+}
+
+// The probability of the violation. Rows for the labels of the jumps are above 100 %.
+function probabilityPlot() {
+  const { points, rises, labels } = run.curve;
+  const ROW = 18, CURVE = 130, above = labels.length * ROW + 8;
+  plot('plot-probability', above + CURVE + 46, silent, nothing(), {
+    scale: { range: () => [-8 / CURVE, 1 + above / CURVE] },
+    y: { splits: () => [0, 0.5, 1], values: () => ['0 %', '50 %', '100 %'] },
+    draw: (self, context, box, scale) => {
+      const x = at => self.valToPos(at, 'x', true), y = share => self.valToPos(share, 'y', true);
+      const bottom = box.top + box.height;
+      context.fillStyle = faint('info', 0.16);
+      for (const [from, to] of rises) {
+        const width = Math.max(x(to) - x(from), 3 * scale);
+        context.fillRect(x(to) - width, y(1), width, bottom - y(1));
+      }
+      context.fillStyle = colour('info');
+      labels.forEach(([, , at], row) => context.fillRect(x(at) - 0.75 * scale, box.top + row * ROW * scale, 1.5 * scale, box.height));
+      const band = new Path2D(), line = new Path2D(), intervals = new Path2D(), dots = new Path2D();
+      for (const [at, share, low, high] of points) {
+        band.lineTo(x(at), y(high));
+        line.lineTo(x(at), y(share));
+        intervals.rect(x(at) - scale / 2, y(high), scale, y(low) - y(high));
+        dots.moveTo(x(at), y(share));
+        dots.arc(x(at), y(share), 3 * scale, 0, 2 * Math.PI);
+      }
+      for (const [at, , low] of [...points].reverse()) band.lineTo(x(at), y(low));
+      for (const [path, alpha] of [[band, 0.18], [intervals, 0.55], [dots, 1]]) {
+        context.fillStyle = faint('ok', alpha);
+        context.fill(path);
+      }
+      context.strokeStyle = colour('ok');
+      context.lineWidth = 1.8 * scale;
+      context.stroke(line);
+    },
+    // A label is beside its line if there is room. Otherwise it moves left, and covers the line.
+    above: (self, context, box, scale) => labels.forEach(([from, to, trigger, words], row) => {
+      if (to < view[0] || from > view[1]) return;
+      const right = box.left + box.width, gap = 6 * scale, y = box.top + (row + 0.5) * ROW * scale;
+      const at = Math.max(box.left, Math.min(right, self.valToPos(trigger, 'x', true)));
+      const wide = Math.min(context.measureText(words).width, box.width - 2 * gap);
+      const left = at + gap + wide <= right ? at + gap : Math.max(box.left + gap, at - gap - wide);
+      context.fillStyle = colour('bg');
+      context.fillRect(left - 2 * scale, y - 8 * scale, wide + 4 * scale, 16 * scale);
+      context.fillStyle = colour('fg');
+      fitted(context, words, left, y, wide + 1);
+    }),
+  });
 }
 
 function nodesPlot() {
@@ -303,6 +353,7 @@ function clocksPlot() {
 
 function drawPlots(rows) {
   page.classList.add('plotted');
+  if (element('plot-probability')) probabilityPlot();
   if (element('plot-nodes')) nodesPlot();
   if (run.timed) {
     latencyPlot(rows);

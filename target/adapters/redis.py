@@ -60,7 +60,11 @@ class Store:
         """What this client asks for, and how the server stores writes."""
         import redis
 
-        found = {"writes": "at the master, without WAIT", "reads": "at a master", "retries": "none"}
+        found: dict[Any, object] = {
+            "writes": "at the master, without WAIT",
+            "reads": "at a master",
+            "retries": "none",
+        }
         with suppress(redis.ResponseError):  # A server may forbid these commands.
             found["server"] = f"Redis {self.redis.info('server')['redis_version']}"
             for name in ("appendonly", "appendfsync", "min-replicas-to-write"):

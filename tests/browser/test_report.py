@@ -45,7 +45,7 @@ def test_one_request_and_a_silent_console(open_report: Open) -> None:
 
 def test_the_proof_is_on_the_first_screen(open_report: Open) -> None:
     page = open_report(records.stale_read(), viewport=WIDE).page
-    for wanted in ("h1", ".commands code", "svg.ce .bar.bad", "svg.ce .held"):
+    for wanted in ("h1", ".verdict .commands code", "svg.ce .bar.bad", "svg.ce .held"):
         for item in page.locator(wanted).all():
             box = item.bounding_box()
             if item.is_visible():

@@ -21,6 +21,7 @@
   Reproduce this run         harness run --target raft --workload register --nemesis partition,kill,clock --runtime docker --bug stale-read --seed 7312946
   Check the saved run again  harness check runs/register-partition+kill+clock/20261123T143000Z-7312946
   Make it smaller            harness shrink runs/register-partition+kill+clock/20261123T143000Z-7312946
+  Find when it went wrong    harness explain runs/register-partition+kill+clock/20261123T143000Z-7312946
 </failure>
     </testcase>
     <testcase classname="harness.raft.register" name="majority-commit" time="0.013" />

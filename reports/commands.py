@@ -1,0 +1,86 @@
+"""The commands that the reader of a report can run next."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from harness.core.outcome import RunOutcome
+from harness.core.plan import RunSpec
+from harness.core.run import RunRecord
+from harness.reports.words import folder_command, run_command
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A command for the reader: a label, the whole command, and what it does.
+
+    ``is_next`` marks the one command that helps most. The page shows it next to the verdict.
+    """
+
+    label: str
+    text: str
+    does: str
+    is_next: bool = False
+
+
+def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
+    """What the reader can do with a run, or with a recorded history.
+
+    For a run, the first command repeats it.
+    """
+    found = _offered(record)
+    plan = record.plan
+    wanted = ["seeds", "more", "shrink", "again", "check"]
+    if plan is not None and plan.shrunk_from:
+        wanted = ["explain", "again"]
+    elif plan is not None and plan.runtime == "sim" and not has_cause:
+        # On real nodes, this command needs many runs, each with a new cluster.
+        wanted.insert(0, "explain")
+    elif _needs_more_time(record):
+        wanted.insert(0, "check")
+    best = next((it for it in wanted if it in found), None)
+    return tuple(replace(it, is_next=name == best) for name, it in found.items())
+
+
+def _offered(record: RunRecord) -> dict[str, Command]:
+    plan, outcome = record.plan, record.ending.outcome
+    found = {}
+    if plan is not None:
+        again = run_command(plan) if plan.follows else folder_command("replay", record.folder)
+        words = "Repeats the faults and calls in a new cluster."
+        words = "Repeats the calls." if plan.runtime == "none" else words
+        found["again"] = Command("Reproduce this run", again, words)
+        if outcome is RunOutcome.PASSED and plan.follows:
+            words = "Makes 20 runs with different seeds."
+            found["seeds"] = Command("Try more seeds", f"{again} --test-count 20", words)
+        if outcome is RunOutcome.INCONCLUSIVE and plan.follows:
+            spec = plan.spec
+            more = replace(
+                spec,
+                rate=max(spec.rate, RunSpec().rate) if spec.rate else 0,
+                time_limit_s=max(2 * spec.time_limit_s, RunSpec().time_limit_s),
+            )
+            words = "Sends more requests over a longer time."
+            found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
+    if record.history.operations:
+        check = folder_command("check", record.folder)
+        longer, words = "", "Checks the recorded operations. Starts no cluster."
+        if _needs_more_time(record):
+            longer, words = " --timeout 600", "Allows ten minutes instead of one."
+        label = f"Check the {'saved run' if plan else 'history'} again"
+        found["check"] = Command(label, f"{check}{longer}", words)
+        if outcome is RunOutcome.BROKEN and plan is not None:
+            words = "Finds the fewest faults and calls that still fail."
+            smaller = folder_command("shrink", record.folder)
+            found["shrink"] = Command("Make it smaller", smaller, words)
+            # On real nodes, the moments of an explanation are the faults.
+            if record.explanation is None and (plan.runtime == "sim" or plan.schedule):
+                words = "Finds when the violation became inevitable."
+                explain = folder_command("explain", record.folder)
+                found["explain"] = Command("Find when it went wrong", explain, words)
+    return found
+
+
+def _needs_more_time(record: RunRecord) -> bool:
+    is_undecided = record.ending.outcome is RunOutcome.UNDECIDED
+    return is_undecided and any(it.limit for it in record.results)

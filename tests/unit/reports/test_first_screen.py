@@ -1,0 +1,155 @@
+"""Tests the settings, the next step and the explanation of a run in all views."""
+
+from __future__ import annotations
+
+import json
+import re
+import xml.etree.ElementTree as ET
+from dataclasses import replace
+from html import unescape
+
+import pytest
+
+from harness.core.explanation import Estimate, Explanation
+from harness.core.run import RunRecord
+from harness.core.settings import Settings
+from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
+from harness.reports.probability import MOST_LABELS, Curve, percent
+from tests.unit.reports import explanations, records
+
+
+def first_screen(record: RunRecord) -> str:
+    page = html.render(build(record))
+    return page[page.index('<section class="verdict') : page.index("</section>")]
+
+
+def views(record: RunRecord) -> list[str]:
+    """The first screen, the console and JUnit as plain text without line breaks."""
+    report = build(record)
+    texts = (first_screen(record), " ".join(final.lines(report)), junit.render(report))
+    return [" ".join(unescape(re.sub("<[^>]*>", "", it)).split()) for it in texts]
+
+
+def with_plan(record: RunRecord, **changes) -> RunRecord:
+    assert record.plan is not None
+    return replace(record, plan=replace(record.plan, **changes))
+
+
+def test_every_view_has_the_settings_and_the_explanation():
+    record = explanations.simulated()
+    assert record.explanation is not None
+    report = build(record)
+    for text in (*views(record), issue.text(report)):
+        assert re.search("write concern:? w=1", text) and record.explanation.sentence in text
+    assert all(it in issue.text(report) for it in (explanations.METHOD, "partition F2 cut off"))
+    found = ET.fromstring(junit.render(report)).findall("testsuite/properties/property")
+    data = json.loads(json_line(record))
+    assert {it.get("name"): it.get("value") for it in found} == data["settings"]
+    assert data["settings"] == explanations.SETTINGS.values
+    assert data["explanation"]["jumps"][0]["after"]["probability"] == 0.96
+    assert len(data["explanation"]["estimates"]) == len(record.explanation.estimates)
+
+
+def test_only_a_violation_asks_for_settings():
+    advice, error = Settings(advice="Add them."), Settings(error="It raised.")
+    assert all("Add them." in it for it in views(replace(records.stale_read(), settings=advice)))
+    assert not any("Settings" in it for it in views(replace(records.valid(), settings=advice)))
+    assert all("It raised." in it for it in views(replace(records.valid(), settings=error))[:2])
+
+
+def test_an_old_run_asks_for_settings_only_if_the_client_is_the_users():
+    old = records.stale_read()
+    assert "settings()" not in first_screen(old)
+    own = with_plan(old, spec=replace(records.PLAN.spec, client="shop.py"))
+    assert "settings()" in first_screen(own)
+
+
+def test_texts_stay_texts():
+    hostile = f"{records.HOSTILE}\x1b[2J\n::error::"
+    record = replace(explanations.simulated(hostile), settings=Settings({hostile: hostile}))
+    report = build(record)
+    page, console = html.render(report), final.lines(report)
+    assert "<img" not in page and "\x1b" not in page + issue.text(report)
+    assert all(it.isprintable() for it in console)
+    ET.fromstring(junit.render(report))
+
+
+def test_the_console_breaks_lines_between_settings():
+    values = {f"name {it}": "a value of five words" for it in range(9)} | {"long": "x " * 80}
+    lines = final.lines(build(replace(records.stale_read(), settings=Settings(values))))
+    assert sum(it.count("a value of five words") for it in lines) == 9
+    assert all(len(it) <= 80 for it in lines if "runs/" not in it and "harness " not in it)
+
+
+def next_step(record: RunRecord) -> str:
+    (command,) = re.findall(r"<code id=\"command[^>]*>([^<]*)", first_screen(record))
+    return unescape(command)
+
+
+def test_the_first_screen_has_the_one_command_that_helps_most():
+    unclear = with_plan(replace(records.stale_read(), roles=(), faults=()), runtime="sim")
+    assert not build(unclear).causes
+    assert next_step(unclear).startswith("harness explain ")
+    explained = replace(unclear, explanation=explanations.flat().explanation)
+    for record in (explained, with_plan(unclear, runtime="docker"), records.stale_read()):
+        assert next_step(record).startswith("harness shrink ")
+    assert next_step(with_plan(explained, shrunk_from="runs/1")).startswith("harness replay ")
+    assert next_step(records.valid()).endswith("--test-count 20")
+    assert next_step(records.unknown()).endswith("--timeout 600")
+    assert "--time-limit" in next_step(records.inadequate())
+
+
+def test_the_other_commands_are_below_the_counterexample():
+    report = build(records.stale_read())
+    above, below = html.render(report).split('<svg class="ce"', 1)
+    assert len(report.commands) == 4
+    for command in report.commands:
+        code = f">{command.text}</code>"
+        assert (code in above, code in below) == (command.is_next, not command.is_next)
+    assert 'id="issue"' in below
+
+
+def test_the_still_picture_has_the_time_axis_of_the_nodes():
+    report = build(explanations.simulated())
+    drawn = ET.fromstring(str(overview.probability(report, "p")))
+    nodes = ET.fromstring(str(lanes.whole(report.record, report.violation_ns, "n")))
+    dots = [(it.get("cx"), float(it.attrib["cy"])) for it in drawn.findall("circle")]
+    # The last estimate is at the violation, and has the highest probability.
+    assert [it.get("x1") for it in nodes.findall("line[@class='violation']")] == [dots[-1][0]]
+    assert dots[-1][1] == min(y for _, y in dots) < dots[0][1]
+    labels = [it.text or "" for it in drawn.findall("text[@class='flag']")]
+    assert ["F2" in it for it in labels] == [True, False] and "n4 became leader" in labels[1]
+
+
+def test_moments_that_are_close_look_different():
+    curve = build(explanations.simulated()).curve
+    assert curve is not None
+    assert len({row[0] for row in curve.rows}) == len(curve.points) == 13
+    assert [row[0] for row in curve.rows if row[-1]] == ["22.0000 s", "22.4100 s"]
+
+
+def test_only_the_largest_jumps_have_labels():
+    explanation = explanations.real().explanation
+    assert explanation is not None
+    moments = [explanations.estimate(at, 1) for at in (5, 1, 4, 2, 3)]
+    jumps = tuple(replace(explanation.jumps[0], after=it, events=()) for it in moments)
+    curve = Curve.of(replace(explanation, jumps=jumps))
+    assert [it.end for it in curve.labelled] == sorted(it.at_ns for it in moments[:MOST_LABELS])
+
+
+def test_rounding_makes_nothing_certain():
+    assert [*map(percent, (0, 0.001, 0.999, 1))] == ["0 %", "1 %", "99 %", "100 %"]
+
+
+@pytest.mark.parametrize("estimates", [(), (Estimate(0, 0, 0, 0.0, 1.0),)])
+def test_without_a_result_there_is_only_the_sentence(estimates):
+    record = explanations.explained(Explanation("stale-read", "No run ended.", "", estimates))
+    assert "No run ended." in first_screen(record)
+    assert 'id="plot-probability"' not in html.render(build(record))
+    assert json.loads(json_line(record))["explanation"]["sentence"] == "No run ended."
+
+
+def test_a_run_that_passes_a_later_check_shows_no_explanation():
+    assert (
+        build(replace(records.valid(), explanation=explanations.flat().explanation)).curve is None
+    )
