@@ -44,9 +44,11 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
 
 def _offered(record: RunRecord) -> dict[str, Command]:
     plan, outcome = record.plan, record.ending.outcome
+    # The link `latest` will lead to another run when the reader uses the command.
+    folder = record.folder.resolve() if plan and record.folder.is_symlink() else record.folder
     found = {}
     if plan is not None:
-        again = run_command(plan) if plan.follows else folder_command("replay", record.folder)
+        again = run_command(plan) if plan.follows else folder_command("replay", folder)
         words = "Repeats the faults and calls in a new cluster."
         words = "Repeats the calls." if plan.runtime == "none" else words
         found["again"] = Command("Reproduce this run", again, words)
@@ -63,7 +65,7 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             words = "Sends more requests over a longer time."
             found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
     if record.history.operations:
-        check = folder_command("check", record.folder)
+        check = folder_command("check", folder)
         longer, words = "", "Checks the recorded operations. Starts no cluster."
         if _needs_more_time(record):
             longer, words = " --timeout 600", "Allows ten minutes instead of one."
@@ -71,12 +73,13 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         found["check"] = Command(label, f"{check}{longer}", words)
         if outcome is RunOutcome.BROKEN and plan is not None:
             words = "Finds the fewest faults and calls that still fail."
-            smaller = folder_command("shrink", record.folder)
+            smaller = folder_command("shrink", folder)
             found["shrink"] = Command("Make it smaller", smaller, words)
             # On real nodes, the moments of an explanation are the faults.
-            if record.explanation is None and (plan.runtime == "sim" or plan.schedule):
+            is_explained = record.explanation is not None and record.explanation.complete
+            if not is_explained and (plan.runtime == "sim" or plan.schedule):
                 words = "Finds when the violation became inevitable."
-                explain = folder_command("explain", record.folder)
+                explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)
     return found
 

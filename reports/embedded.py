@@ -182,8 +182,13 @@ def value_text(item: Operation) -> str:
 
 
 def _curve(curve: Curve) -> dict[str, object]:
+    points, outline = (
+        [[it.at_ns / SECOND, it.probability, it.low, it.high] for it in estimates]
+        for estimates in (curve.points, curve.outline)
+    )
     return {
-        "points": [[it.at_ns / SECOND, it.probability, it.low, it.high] for it in curve.points],
+        "points": points,
+        "outline": outline,
         "rises": [[it.start / SECOND, it.end / SECOND] for it in curve.rises],
         "labels": [
             [it.start / SECOND, it.end / SECOND, it.trigger / SECOND, it.label]

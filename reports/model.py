@@ -180,7 +180,7 @@ def build(run: RunRecord | Report) -> Report:
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     # After a check with a weaker promise, the run may have no violation to explain.
-    explanation = run.explanation if anomaly else None
+    curve = Curve.of(run.explanation, run, anomaly.kind) if run.explanation and anomaly else None
     return Report(
         record=run,
         headline=shorten(run.ending.sentence),
@@ -198,7 +198,7 @@ def build(run: RunRecord | Report) -> Report:
         others=others,
         counterexample=None if anomaly is None else counterexample_of(run, anomaly),
         isolation=isolation_of(run),
-        curve=Curve.of(explanation) if explanation else None,
+        curve=curve,
         settings=settings,
         unknown_settings=unknown_settings,
     )

@@ -52,12 +52,13 @@ def probability(report: Report, name: str) -> Markup | None:
         picture.rect("jump", min(left, right - 3), top, max(right - left, 3), HEIGHT - top)
     for row, rise in enumerate(curve.labelled):
         picture.line("flag", _x(rise.trigger, end), 8 + LABEL * row, _x(rise.trigger, end), HEIGHT)
-    points = [(_x(it.at_ns, end), it) for it in curve.points]
+    points = [(_x(it.at_ns, end), it) for it in curve.outline]
     edge = [(x, it.high) for x, it in points] + [(x, it.low) for x, it in reversed(points)]
     picture.path("band", "M" + "L".join(f"{x:.1f} {place(it):.1f}" for x, it in edge) + "Z")
     line = (f"{x:.1f} {place(it.probability):.1f}" for x, it in points)
     picture.path("curve", "M" + "L".join(line))
-    for x, it in points:
+    for it in curve.points:
+        x = _x(it.at_ns, end)
         picture.line("interval", x, place(it.low), x, place(it.high))
         picture.add("circle", {"class": "estimate", "cx": x, "cy": place(it.probability), "r": 3})
     for row, rise in enumerate(curve.labelled):

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from harness.core.explanation import Estimate, Explanation, Jump
 from harness.core.findings import finding
-from harness.core.units import SECOND
-from harness.reports.words import clean, count, shorten
+from harness.core.run import RunRecord
+from harness.core.units import MILLISECOND, SECOND
+from harness.reports.words import clean, count, instant, shorten
 
 MOST_LABELS = 3
 """The maximum number of jumps with a label in the plot."""
 MOST_EVENTS = 6
 """The maximum number of events of a jump in the list."""
+LONGEST = 1000
+"""The maximum length of the sentence and of the method, in characters."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +26,6 @@ class Rise:
 
     Attributes:
         trigger: the time of the likeliest trigger. Without one, the end of the jump.
-        is_major: whether it is one of the :data:`MOST_LABELS` largest jumps.
         label: a short text, with the likeliest trigger.
         sentence: when the probability rose, and by how much.
         events: a line for each event in the period, the likeliest trigger first.
@@ -32,7 +35,6 @@ class Rise:
     start: int
     end: int
     trigger: int
-    is_major: bool
     label: str
     sentence: str
     events: tuple[str, ...]
@@ -44,7 +46,9 @@ class Curve:
 
     Attributes:
         points: the estimates that had runs with a result, in order of time.
-        rises: in order of time.
+        outline: the corners of the line and the band. These are the points, and on real nodes also
+            the starts of faults, because the probability changes only there.
+        rises: the largest first.
         rows: for each point its time, runs with the violation, probability, interval and jump.
     """
 
@@ -52,37 +56,56 @@ class Curve:
     sentence: str
     method: str
     points: tuple[Estimate, ...]
+    outline: tuple[Estimate, ...]
     rises: tuple[Rise, ...]
     rows: tuple[tuple[str, ...], ...]
 
     @classmethod
-    def of(cls, explanation: Explanation) -> Curve:
-        """Prepares an explanation for all views."""
+    def of(cls, explanation: Explanation, record: RunRecord, headline_kind: str) -> Curve:
+        """Prepares an explanation for all views.
+
+        ``headline_kind`` is the kind of the violation in the headline, which may be another one.
+        """
         points = sorted((it for it in explanation.estimates if it.runs), key=lambda it: it.at_ns)
         jumps = [it for it in explanation.jumps if it.before.runs and it.after.runs]
+        is_real = record.plan is not None and record.plan.runtime != "sim"
+        starts = [it.asked_ns for it in record.faults if is_real]
         digits = _digits(points)
         rises = tuple(
-            _rise(jump, f"Jump {number}" if len(jumps) > 1 else "Jump", digits, jumps.index(jump))
-            for number, jump in enumerate(sorted(jumps, key=lambda it: it.after.at_ns), 1)
+            _rise(jump, f"Jump {number}" if len(jumps) > 1 else "Jump", starts)
+            for number, jump in enumerate(jumps, 1)
         )
         rows = tuple(
             (
                 _time(it.at_ns, digits),
                 f"{count(it.violations)} of {count(it.runs)}",
                 percent(it.probability),
-                f"{100 * it.low:.0f}–{100 * it.high:.0f} %",
+                f"{it.low:.0%}–{it.high:.0%}",
                 ", ".join(rise.label for rise in rises if rise.end == it.at_ns),
             )
             for it in points
         )
-        title = shorten(f"Probability of the violation ({finding(explanation.kind)})")
-        sentence, method = shorten(explanation.sentence, 1000), shorten(explanation.method, 1000)
-        return cls(title, sentence, method, tuple(points), rises, rows)
+        kind, sentence = shorten(str(finding(explanation.kind))), explanation.sentence
+        if explanation.kind != headline_kind:
+            sentence += f" This was measured for another violation of the run: {kind}."
+        held = (_held(one, other, starts) for one, other in pairwise(points))
+        return cls(
+            title=f"Probability of the violation ({kind})",
+            sentence=shorten(sentence, LONGEST),
+            method=shorten(explanation.method, LONGEST),
+            points=tuple(points),
+            outline=tuple(sorted({*points, *held}, key=lambda it: it.at_ns)),
+            rises=rises,
+            rows=rows,
+        )
 
     @property
     def labelled(self) -> tuple[Rise, ...]:
-        """The jumps that have a label in the plot, from its top row to its bottom row."""
-        return tuple(it for it in self.rises if it.is_major)
+        """The jumps that have a label in the plot, from its top row to its bottom row.
+
+        The earliest is at the top, so that its line is left of the labels below it.
+        """
+        return tuple(sorted(self.rises[:MOST_LABELS], key=lambda it: it.end))
 
     @property
     def description(self) -> str:
@@ -91,32 +114,36 @@ class Curve:
 
 
 def percent(share: float) -> str:
-    """A share as a whole percentage. Only 0 and 1 become ``0 %`` and ``100 %``."""
-    number = round(100 * share)
-    return f"{min(max(number, 1), 99) if 0 < share < 1 else number} %"
+    """A share as a whole percentage. Only 0 and 1 become ``0%`` and ``100%``."""
+    return f"{min(max(share, 0.01), 0.99) if 0 < share < 1 else share:.0%}"
 
 
-def _rise(jump: Jump, name: str, digits: int, rank: int) -> Rise:
-    """``rank`` is 0 for the largest jump."""
-    before, after = jump.before, jump.after
-    change = f"{percent(before.probability)} → {percent(after.probability)}"
-    trigger = f": {shorten(jump.events[0].words)}" if jump.events else ""
-    sentence = (
-        f"Between {_time(before.at_ns, digits)} and {_time(after.at_ns, digits)}, the probability "
-        f"rose from {percent(before.probability)} to {percent(after.probability)} "
-        # A measurement is never certain, and rounding must not raise the confidence.
-        f"(confidence {min(int(100 * jump.confidence + 1e-9), 99)} %)."
-    )
-    events = [f"{_time(it.at_ns, digits)}: {shorten(it.words)}" for it in jump.events[:MOST_EVENTS]]
+def _held(point: Estimate, following: Estimate, starts: Sequence[int]) -> Estimate:
+    """Moves an estimate to the first of ``starts`` before the following one, if there is one."""
+    between = (it for it in starts if point.at_ns <= it < following.at_ns)
+    return replace(point, at_ns=min(between, default=point.at_ns))
+
+
+def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
+    start, end = _held(jump.before, jump.after, starts).at_ns, jump.after.at_ns
+    before, after = percent(jump.before.probability), percent(jump.after.probability)
+    at_ns = min(max(jump.events[0].at_ns, start), end) if jump.events else end
+    when = f"Between {instant(start)} and {instant(end)}"
+    when = f"At {instant(at_ns)}" if end - start <= MILLISECOND else when
+    # A measurement is never certain, and rounding must not raise the confidence.
+    sure = min(int(1000 * jump.confidence + 1e-9), 999) / 10
+    sentence = f"{when}, the probability rose from {before} to {after} (confidence {sure:g}%)."
+    if jump.during:
+        sentence += shorten(f" Active faults: {', '.join(jump.during)}.")
+    events = [f"{instant(it.at_ns)}: {shorten(it.words)}" for it in jump.events[:MOST_EVENTS]]
     if len(jump.events) > MOST_EVENTS:
         events.append(f"and {count(len(jump.events) - MOST_EVENTS)} more")
-    label = clean(f"{name}, {change}{trigger}")
-    at_ns = min(max(jump.events[0].at_ns, before.at_ns), after.at_ns) if events else after.at_ns
-    is_major = rank < MOST_LABELS
-    return Rise(name, before.at_ns, after.at_ns, at_ns, is_major, label, sentence, tuple(events))
+    trigger = f": {shorten(jump.events[0].words)}" if jump.events else ""
+    label = clean(f"{name}, {before} → {after}{trigger}")
+    return Rise(name, start, end, at_ns, label, sentence, tuple(events))
 
 
-def _digits(points: list[Estimate]) -> int:
+def _digits(points: Sequence[Estimate]) -> int:
     """The number of decimals with which all moments look different. It is at least three."""
     moments = sorted({it.at_ns for it in points})
     for digits in range(3, 9):

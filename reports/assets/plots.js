@@ -129,11 +129,11 @@ function lane(plot, from, to, row, draw) {
 
 // The probability of the violation. Rows for the labels of the jumps are above 100 %.
 function probabilityPlot() {
-  const { points, rises, labels } = run.curve;
+  const { points, outline, rises, labels } = run.curve;
   const ROW = 18, CURVE = 130, above = labels.length * ROW + 8;
   plot('plot-probability', above + CURVE + 46, silent, nothing(), {
     scale: { range: () => [-8 / CURVE, 1 + above / CURVE] },
-    y: { splits: () => [0, 0.5, 1], values: () => ['0 %', '50 %', '100 %'] },
+    y: { splits: () => [0, 0.5, 1], values: () => ['0%', '50%', '100%'] },
     draw: (self, context, box, scale) => {
       const x = at => self.valToPos(at, 'x', true), y = share => self.valToPos(share, 'y', true);
       const bottom = box.top + box.height;
@@ -145,14 +145,16 @@ function probabilityPlot() {
       context.fillStyle = colour('info');
       labels.forEach(([, , at], row) => context.fillRect(x(at) - 0.75 * scale, box.top + row * ROW * scale, 1.5 * scale, box.height));
       const band = new Path2D(), line = new Path2D(), intervals = new Path2D(), dots = new Path2D();
-      for (const [at, share, low, high] of points) {
+      for (const [at, share, , high] of outline) {
         band.lineTo(x(at), y(high));
         line.lineTo(x(at), y(share));
+      }
+      for (const [at, , low] of [...outline].reverse()) band.lineTo(x(at), y(low));
+      for (const [at, share, low, high] of points) {
         intervals.rect(x(at) - scale / 2, y(high), scale, y(low) - y(high));
         dots.moveTo(x(at), y(share));
         dots.arc(x(at), y(share), 3 * scale, 0, 2 * Math.PI);
       }
-      for (const [at, , low] of [...points].reverse()) band.lineTo(x(at), y(low));
       for (const [path, alpha] of [[band, 0.18], [intervals, 0.55], [dots, 1]]) {
         context.fillStyle = faint('ok', alpha);
         context.fill(path);

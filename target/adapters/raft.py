@@ -119,7 +119,7 @@ class RaftTarget(OperatorRequests):
         return {
             "writes": "on disk at a majority",
             "reads": "linearizable",
-            "retries": "in a session, which applies a write once" if resends else "only of reads",
+            "retries": "applied only once" if resends else "only of reads",
             "election time-out": f"{between.join(map(str, timeouts))} ms",
         }
 

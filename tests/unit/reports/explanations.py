@@ -23,8 +23,9 @@ def estimate(at_ms: float, violations: int, runs: int = 50) -> Estimate:
     return Estimate(ms(at_ms), runs, violations, max(0, middle - half), min(1, middle + half))
 
 
-def explained(explanation: Explanation) -> RunRecord:
-    return replace(records.stale_read(), explanation=explanation, settings=SETTINGS)
+def explained(explanation: Explanation, runtime: str = "sim") -> RunRecord:
+    plan = replace(records.PLAN, runtime=runtime)
+    return replace(records.stale_read(), plan=plan, explanation=explanation, settings=SETTINGS)
 
 
 def simulated(words: str = "n4 became leader of term 4 while n2 was still leader") -> RunRecord:
@@ -50,17 +51,17 @@ def simulated(words: str = "n4 became leader of term 4 while n2 was still leader
         Jump(points[22409.9], points[22410], election, 0.99999),
         Jump(points[21999], points[22000], (cut,), 0.999),
     )
-    sentence = f"At 22.410 s, when {words}, the probability rose from 40 % to 96 %."
+    sentence = f"At 22.410 s, when {words}, the probability rose from 40% to 96%."
     return explained(Explanation(KIND, sentence, METHOD, tuple(points.values()), jumps))
 
 
 def real() -> RunRecord:
     """Few estimates with few runs, as on real nodes."""
-    points = (estimate(0, 0, 6), estimate(14000, 0, 6), estimate(30000, 5, 6))
+    points = (estimate(0, 0, 6), estimate(8000.000001, 0, 6), estimate(22000.000001, 5, 6))
     cut = Event(ms(22000), "fault", "partition F2 cut off n1 and n2", ("n1", "n2"), "F2")
     jump = Jump(points[1], points[2], (cut,), 0.97)
-    sentence = "With partition F2, the probability rose from 0 % to 83 %."
-    return explained(Explanation(KIND, sentence, METHOD, points, (jump,)))
+    sentence = "With partition F2, the probability rose from 0% to 83%."
+    return explained(Explanation(KIND, sentence, METHOD, points, (jump,)), "netns")
 
 
 def flat() -> RunRecord:

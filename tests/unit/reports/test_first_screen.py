@@ -133,12 +133,33 @@ def test_only_the_largest_jumps_have_labels():
     assert explanation is not None
     moments = [explanations.estimate(at, 1) for at in (5, 1, 4, 2, 3)]
     jumps = tuple(replace(explanation.jumps[0], after=it, events=()) for it in moments)
-    curve = Curve.of(replace(explanation, jumps=jumps))
+    curve = Curve.of(replace(explanation, jumps=jumps), records.stale_read(), explanations.KIND)
     assert [it.end for it in curve.labelled] == sorted(it.at_ns for it in moments[:MOST_LABELS])
 
 
+def test_on_real_nodes_the_probability_changes_only_when_a_fault_begins():
+    curve = build(explanations.real()).curve
+    assert curve is not None
+    fault_ns = records.FAULTS[1].asked_ns
+    assert [it.violations for it in curve.outline if it.at_ns == fault_ns] == [0]
+    assert [it.start for it in curve.rises] == [fault_ns] and len(curve.rows) == 3
+
+
+def test_the_verdict_says_if_another_violation_was_explained():
+    record = explanations.simulated()
+    assert record.explanation is not None
+    other = replace(record, explanation=replace(record.explanation, kind="two-headed"))
+    assert all("two-headed" in it or "two headed" in it for it in views(other))
+
+
+def test_commands_do_not_name_the_link_to_the_latest_run(tmp_path):
+    (tmp_path / "first").mkdir()
+    (tmp_path / "link").symlink_to("first")
+    assert next_step(replace(records.stale_read(), folder=tmp_path / "link")).endswith("/first")
+
+
 def test_rounding_makes_nothing_certain():
-    assert [*map(percent, (0, 0.001, 0.999, 1))] == ["0 %", "1 %", "99 %", "100 %"]
+    assert [*map(percent, (0, 0.001, 0.999, 1))] == ["0%", "1%", "99%", "100%"]
 
 
 @pytest.mark.parametrize("estimates", [(), (Estimate(0, 0, 0, 0.0, 1.0),)])
