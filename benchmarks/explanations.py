@@ -35,23 +35,25 @@ FIRST_SEEDS = {
     "members": {17: 22, 18: 1},
     "duplicate": {32: 1},
 }
-"""The mix of each bug, and the seed with which the search for a failing run begins."""
+"""The mix of each bug, and the first seed that finds it (docs/track-record.md)."""
 
-SEEDS = 100
+SEEDS = 120
+LIGHT_SEEDS, LIGHT_RATE = 30, 50
+"""Among the first seeds, those with at most this rate of calls are tried first, to save time."""
 
 
 def failing_run(number: int, out: Path) -> RunRecord | None:
     name = BUGS[number - 1].name
-    mix, seed = next((mix, it[number]) for mix, it in FIRST_SEEDS.items() if number in it)
-    base = RunSpec(runtime="sim", seed=seed, time_limit_s=8.0)
+    mix, known = next((mix, it[number]) for mix, it in FIRST_SEEDS.items() if number in it)
+    base = RunSpec(runtime="sim", seed=1, time_limit_s=8.0)
     if mix in MIXES:
         specs = [*cells(base, [name], [(mix, MIXES[mix])], (), SEEDS)][-1].specs
     else:
         base = replace(base, bugs=(name,), nemeses=(mix,), workload="append")
-        specs = tuple(
-            replace(base, options=("sessions=no",), seed=seed + it) for it in range(SEEDS)
-        )
-    runs = (run_quietly(prepare(spec), out) for spec in specs)
+        specs = tuple(replace(base, options=("sessions=no",), seed=1 + it) for it in range(SEEDS))
+    light = [it for it in specs[:LIGHT_SEEDS] if 0 < it.rate <= LIGHT_RATE]
+    others = [it for it in specs[known - 1 :] if it.rate and it not in light]
+    runs = (run_quietly(prepare(spec), out) for spec in (*light, *others))
     return next(filter(first_violation, runs), None)
 
 
@@ -63,6 +65,7 @@ def score(number: int, out: Path, moments: int, count: int) -> str:
         print(f"{number:2} {name}: NO MATCH, because no run failed", flush=True)
         return "none"
     inquiry = Inquiry.of(record, moments=moments, count=count)
+    inquiry.search.fills_gaps = False
     explanation = inquiry.explain()
     if inquiry.interrupted or explanation is None:
         raise KeyboardInterrupt
@@ -86,7 +89,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bugs", nargs="*", type=int, default=range(1, len(TRIGGERS) + 1))
     parser.add_argument("--moments", type=int, default=MOMENTS)
-    parser.add_argument("--test-count", type=int, default=16)
+    parser.add_argument("--test-count", type=int, default=12)
     parser.add_argument("--out", help="Keep the runs in this folder.")
     given = parser.parse_args()
     with TemporaryDirectory() as scratch:

@@ -17,6 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic
 
+from harness.checker.checks.registry import TRACED
 from harness.core.plan import Plan
 from harness.core.rng import derive
 from harness.core.run import RunRecord
@@ -35,8 +36,6 @@ from harness.runtime.sim.random_stream import BITS
 RESULTS = {10: False, 11: True}
 """The exit codes with which a child says whether it had the violation."""
 
-POLL_NS = 50 * MILLISECOND
-
 
 def result_of(record: RunRecord, signature: Signature) -> bool | None:
     """Whether a run has the violation. None if the run could not be completed."""
@@ -47,7 +46,7 @@ def result_of(record: RunRecord, signature: Signature) -> bool | None:
 
 
 def margin_ns(plan: Plan) -> int:
-    """How long the load continues after the violation or the last fault: enough for elections."""
+    """How long a continuation lasts beyond the original violation: enough for an election."""
     return max(SECOND, 3 * max(plan.spec.election_timeout_ms, default=0) * MILLISECOND)
 
 
@@ -91,11 +90,13 @@ class Continuations:
         worker = os.getpid()
 
         def on_load(load: Load) -> None:
-            cluster = load.injector.cluster
+            cluster, task = load.injector.cluster, asyncio.current_task()
             assert isinstance(cluster, SimCluster)
             # A fault that is planned for 0 would start before the queue reaches the moment.
             load.injector.closed = at_ns == 0
-            cluster.loop.queue.at(load.injector.journal.origin_ns + at_ns, branch, load, cluster)
+            queue = cluster.loop.queue
+            queue.at(queue.now_ns + at_ns, branch, load, cluster)
+            queue.at(queue.now_ns + self.found_ns + margin_ns(self.plan), self._end, load, task)
 
         def branch(load: Load, cluster: SimCluster) -> None:
             saved, generators = SavedFolder(out), _generators()
@@ -106,7 +107,6 @@ class Continuations:
                     asyncio._set_running_loop(cluster.loop)
                     name = f"continuation/{at_ns}/{number}"
                     _vary(load, cluster, generators, derive(self.plan.spec.seed, name))
-                    self._end_in_time(load, cluster)
                     return
                 send(RESULTS.get(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])))
                 saved.restore()
@@ -123,17 +123,13 @@ class Continuations:
         for _ in numbers:  # The run ended before the moment.
             send(result)
 
-    def _end_in_time(self, load: Load, cluster: SimCluster) -> None:
-        """Ends the load shortly after the original violation and the last fault."""
-        injector, queue = load.injector, cluster.loop.queue
-        now_ns, records = injector.journal.now(), injector.records
-        ends = [records[it].ended_ns if it in records else None for it in injector.started]
-        last_ns = max((self.found_ns, *(now_ns if it is None else it for it in ends)))
-        if now_ns < last_ns + margin_ns(self.plan):
-            queue.at(queue.now_ns + POLL_NS, self._end_in_time, load, cluster)
+    def _end(self, load: Load, run: asyncio.Task[object]) -> None:
+        """Ends a continuation. Only the checks of the history need the final reads."""
+        if self.signature.checker in TRACED:
+            run.cancel()
         else:
             load.stop.set()
-            injector.stop()
+            load.injector.stop()
 
 
 def _generators() -> list[random.Random]:

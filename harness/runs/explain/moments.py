@@ -39,6 +39,7 @@ class Search:
         moments: the largest number of moments.
         count: the largest number of runs for each moment.
         only_marks: whether other moments than the marks cannot be measured.
+        fills_gaps: whether moments that no rise needs are measured too, for a finer curve.
         observer: gets the moment and the result of each run.
     """
 
@@ -48,6 +49,7 @@ class Search:
     moments: int
     count: int
     only_marks: bool = False
+    fills_gaps: bool = True
     observer: Callable[[int, bool | None], None] = lambda _at_ns, _result: None
     _results: dict[int, list[bool | None]] = field(default_factory=dict)
 
@@ -109,6 +111,8 @@ class Search:
         rises.sort(key=lambda it: -lasting_rise(estimates, *it))
         if self.only_marks:
             steps = rises[:1]  # Runs on real nodes take too long for more.
+        elif not self.fills_gaps:
+            steps = rises
         else:
             steps = rises + sorted(steps, key=lambda it: it[0].at_ns - it[1].at_ns)
         found = (self._between(before.at_ns, after.at_ns) for before, after in steps)

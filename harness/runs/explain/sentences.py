@@ -12,7 +12,8 @@ from harness.runs.explain.moments import confidence, largest_rise
 SIMULATED = (
     "Each continuation repeats the run exactly up to the moment. From there on, the random choices "
     "of network, disks, servers and {clients} differ, active faults end as planned, and no new "
-    "fault begins. So the probability is that of the same violation without any further fault."
+    "fault begins. So the probability is that of the same violation without any further fault. "
+    "A continuation ends shortly after the time of the original violation."
 )
 REAL = (
     "Each run on real nodes has only the faults that began before the moment. So the probability "
