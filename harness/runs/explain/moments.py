@@ -83,6 +83,10 @@ class Search:
                 self._fill(self.end_ns, self.count)
                 if not any(self._results[self.end_ns]):
                     return  # Not even all faults repeat the violation.
+            if at_ns == 0 and all(self._results[0]) and not self.fills_gaps:
+                self._fill(0, self.count)
+                if all(self._results[0]):
+                    return  # The probability cannot rise.
         while True:
             while len(self._results) < self.moments and (next_ns := self._next()) is not None:
                 self._measure(next_ns)
@@ -107,7 +111,9 @@ class Search:
         """A moment within the largest rise that can be divided, or else within the widest gap."""
         estimates = self.estimates()
         steps = [*pairwise(estimates)]
-        rises = [it for it in steps if lasting_rise(estimates, *it) >= LEAST_RISE]
+        # A rise of fewer than four runs is mostly noise.
+        least = max(LEAST_RISE, min(0.5, 4 / self.count))
+        rises = [it for it in steps if lasting_rise(estimates, *it) >= least]
         rises.sort(key=lambda it: -lasting_rise(estimates, *it))
         if self.only_marks:
             steps = rises[:1]  # Runs on real nodes take too long for more.

@@ -47,7 +47,7 @@ def sentence(
             parts.append(f"The confidence is {min(jumps[0].confidence, 0.999):.1%}.")
     elif not any(it.violations for it in estimates):
         parts.append(f"The violation did not occur again: {_share(last)} had it.")
-    elif first.probability < 1 and (rise := largest_rise(estimates)):
+    elif first.probability < 0.5 and (rise := largest_rise(estimates)):
         before, after = rise
         parts.append(
             f"No rise is significant. The largest is from {_share(before)} at "
@@ -55,7 +55,7 @@ def sentence(
             f"{confidence(estimates, before, after):.0%}). Pass a higher --test-count."
         )
     elif not parts:
-        parts.append("The probability does not rise between the measured moments.")
+        parts.append("The probability does not rise significantly.")
     if not complete:
         parts.append("The search ended early.")
     return " ".join(parts)
