@@ -7,7 +7,8 @@ A power loss keeps synced data. If synced data was overwritten after the last sy
 returns. If data was appended after the last sync, all of it is lost, or only the part after a
 random position. This position may be in the middle of a write, and the last sectors before it may
 contain only zeros. Journalling file systems treat appended data like this. Creating, removing and
-truncating a file is durable at once.
+truncating a file is durable at once, except for removals in the simulation
+(:mod:`harness.runtime.sim.disk`).
 
 If only the server's process ends, no data is lost.
 """
@@ -19,6 +20,8 @@ import os
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+
+from harness.agent.stalls import Stalls
 
 SECTOR = 512
 BLOCK = 4096
@@ -200,11 +203,13 @@ class Disk:
         refused: the number of writes, syncs and removals that failed.
         slowed: the number of syncs that took longer because the disk is slow.
         limited: the number of syncs that took longer because the disk has a rate limit.
+        stalls: chooses where the server stalls before a crash.
     """
 
     def __init__(self, rng: random.Random) -> None:
         self.files: dict[str, File] = {}
         self.refused = self.slowed = self.limited = 0
+        self.stalls = Stalls(rng)
         self._rng = rng
         self._damage: Damage | None = None
         """The last damage, unless it was repaired."""
@@ -225,7 +230,7 @@ class Disk:
 
         Args:
             slow_ns: each sync takes this much longer.
-            full: writes, syncs and removals fail with ENOSPC.
+            full: writes and syncs fail with ENOSPC. Files can still be removed and shortened.
             read_only: writes, syncs and removals fail with EROFS.
             broken: writes, syncs and removals fail with EIO.
             bytes_per_s: the rate at which a sync writes its blocks. 0 means no limit.
@@ -236,13 +241,15 @@ class Disk:
         errors = (broken, errno.EIO), (read_only, errno.EROFS), (full, errno.ENOSPC)
         self._error = next((number for fault, number in errors if fault), 0)
 
-    def change(self, path: str = "") -> None:
+    def change(self, path: str = "", *, frees: bool = False) -> None:
         """Fails if a fault prevents changes. Call it before every write, sync and removal.
+
+        ``frees`` means that the change needs no space, so a full disk allows it.
 
         Raises:
             OSError: the disk is full, read-only or broken.
         """
-        if self._error:
+        if self._error and not (frees and self._error == errno.ENOSPC):
             self.refused += 1
             raise OSError(self._error, os.strerror(self._error), path)
 

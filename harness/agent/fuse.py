@@ -38,6 +38,17 @@ class Op(IntEnum):
 
 
 _WITHOUT_REPLY = (Op.FORGET, Op.INTERRUPT, Op.BATCH_FORGET)
+_CHANGES: dict[int, tuple[str, int | None]] = {
+    Op.CREATE: ("create", 16),
+    Op.WRITE: ("write", None),
+    Op.FSYNC: ("sync", None),
+    Op.FSYNCDIR: ("sync", None),
+    Op.SETATTR: ("change", None),
+    Op.RENAME: ("rename", 8),
+    Op.LINK: ("link", 8),
+    Op.UNLINK: ("remove", 0),
+}
+"""The operations that change files: a verb, and the position of the file's name in the request."""
 _MAJOR, _MINOR = 7, 31
 _MAX_WRITE = 1 << 17
 _BUFFER = _MAX_WRITE + 4096
@@ -115,6 +126,17 @@ class FileSystem(Disk):
         if number in self._inodes:
             self._inodes[number].file.settle()
 
+    def stalls_before(self, opcode: int, number: int, body: bytes) -> bool:
+        """Whether the server stalls before this request (:mod:`harness.agent.stalls`)."""
+        if opcode not in _CHANGES:
+            return False
+        operation, name_at = _CHANGES[opcode]
+        if name_at is not None:
+            return self.stalls.before(operation, _names(body[name_at:])[0])
+        file = self._inodes[number].file if number in self._inodes else None
+        path = next((path for path, it in self.files.items() if it is file), "directory")
+        return self.stalls.before(operation, path.rpartition("/")[2])
+
     def forget(self, opcode: int, number: int, body: bytes) -> None:
         """Handles a request that gets no reply: FORGET, BATCH_FORGET or INTERRUPT.
 
@@ -167,9 +189,9 @@ class FileSystem(Disk):
                 target = self._inodes[struct.unpack_from("=Q", body)[0]]
                 old, new = _names(body[8:])
                 moved = inode.entries[old]
+                self.change()
                 if new in target.entries and target.entries[new] is not moved:
                     self._remove(target, new)
-                self.change()
                 target.entries[new] = inode.entries.pop(old)
                 self._update_files()
             case Op.LINK:
@@ -220,7 +242,7 @@ class FileSystem(Disk):
         valid, size = struct.unpack_from("=I12xQ", body)
         mode, uid, gid = struct.unpack_from("=I4xII", body, 68)
         if valid & _SIZE:
-            self.change()
+            self.change(frees=size <= len(inode.file.data))
             inode.file.truncate(size)
         if valid & _MODE:
             inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
@@ -239,7 +261,7 @@ class FileSystem(Disk):
         return inode
 
     def _remove(self, folder: Inode, name: str) -> None:
-        self.change()
+        self.change(frees=True)
         if folder.entries[name].entries:
             raise OSError(errno.ENOTEMPTY, name)
         folder.entries.pop(name).links -= 1
@@ -291,6 +313,8 @@ class Mount:
         self._delayed: dict[int, tuple[bytes, int]] = {}
         """Request ID → the delayed reply, and the inode number of a sync (0 for other requests)."""
         self._holds_syncs = False
+        self._stalled: set[int] = set()
+        """The IDs of the requests at which the server has stalled."""
         os.set_blocking(connection, False)
 
     def receive(self) -> None:
@@ -303,7 +327,13 @@ class Mount:
     def _handle(self, message: bytes) -> None:
         _, opcode, unique, number, uid, gid, *_ = _REQUEST_HEADER.unpack_from(message)
         body = message[_REQUEST_HEADER.size :]
-        if opcode in _WITHOUT_REPLY:
+        if opcode == Op.INTERRUPT and (stalled := struct.unpack("=Q", body)[0]) in self._stalled:
+            # A process that waits for its disk cannot die before the disk has answered.
+            self._stalled.remove(stalled)
+            self._reply(stalled, error=errno.EINTR)
+        elif self.files.stalls.chance and self.files.stalls_before(opcode, number, body):
+            self._stalled.add(unique)
+        elif opcode in _WITHOUT_REPLY:
             self.files.forget(opcode, number, body)
         elif opcode == Op.INIT:
             flags = 1 << 5  # FUSE_BIG_WRITES: a write may have more than one page
@@ -346,12 +376,17 @@ class Mount:
           is in progress.
         - ``fail_syncs``: ends all syncs in progress with an error. Their data is not durable. Later
           syncs work again.
+        - ``stall``: see :meth:`harness.agent.stalls.Stalls.arm`.
         - The name of a method of :class:`FileSystem`, which is then called. If it is ``obey``,
           syncs that were delayed by the old faults end at once.
         """
         if method == "hold_syncs":
             self._holds_syncs = True
-            return any(synced for _, synced in self._delayed.values())
+            return bool(self._stalled) or any(synced for _, synced in self._delayed.values())
+        if method == "stall":
+            while self._stalled and not arguments["chance"]:
+                self._reply(self._stalled.pop(), error=errno.EIO)
+            return self.files.stalls.arm(**arguments)
         if method == "fail_syncs":
             self._holds_syncs = False
             for unique in [unique for unique, (_, synced) in self._delayed.items() if synced]:

@@ -379,6 +379,9 @@ class Agent:
     def _do_damage(self, node: str, how: str) -> Answer:
         return {"where": self._ask_disk(node, "damage", how=how)}
 
+    def _do_stall(self, node: str, chance: float, spared: list[str]) -> Answer:
+        return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
+
     def _do_repair(self, node: str) -> None:
         self._ask_disk(node, "repair")
 

@@ -214,6 +214,21 @@ class HoldsPackets(Protocol):
 
 
 @runtime_checkable
+class TakesHeldMessages(Protocol):
+    """A :class:`NetworkControl` that can lose held messages, or let later ones overtake them.
+
+    Real systems see this if messages of an old connection arrive after those of a new one.
+    """
+
+    def take_held(self, link: Link) -> Sequence[Callable[[], bool]]:
+        """Removes the messages that a link holds. Returns a function for each, the oldest first.
+
+        The function delivers the message, and returns whether it arrived. A further call delivers a
+        copy. Without a call, the message is lost.
+        """
+
+
+@runtime_checkable
 class CutsBetweenMessages(Protocol):
     """A :class:`NetworkControl` that can isolate a node exactly between two of its messages."""
 
@@ -382,6 +397,30 @@ class DiskControl(Protocol):
 
         Does nothing if the damaged part of the file was overwritten since.
         """
+
+
+@runtime_checkable
+class StallsDisks(Protocol):
+    """A :class:`DiskControl` that can stall a server between two of its file operations."""
+
+    async def stall(self, node: str, chance: float, spared: Collection[str] = ()) -> str | None:
+        """Lets the server stall before each change of a file with the probability ``chance``.
+
+        A stalled server changes no more files, and must be killed. It does not stall at the points
+        in ``spared``.
+
+        Returns:
+            The point at which the server has stalled, such as ``between create snap and remove
+            snap``. None if it has not stalled. With a ``chance`` of 0, the disk forgets the point.
+        """
+
+
+@runtime_checkable
+class RemovesJitter(Protocol):
+    """A :class:`Cluster` in which equal actions can take exactly the same time on all nodes."""
+
+    def set_latency(self, constant_ns: int | None) -> None:
+        """Gives all links this latency, and all syncs the same duration. None undoes this."""
 
 
 @runtime_checkable

@@ -43,7 +43,7 @@ class Files(Protocol):
         """Removes a file.
 
         The next :meth:`create` of any file makes the removal durable. If the machine crashes before
-        that, the removed file may exist again.
+        that, the removed file may exist again, together with all files that were removed after it.
         """
 
     def path(self, name: str) -> str:

@@ -21,7 +21,20 @@ from harness.core.transactions import TXN
 from harness.histories.statuses import Status, status_of
 from harness.runs import transaction_adequacy
 
-STOPPING = frozenset({"kill", "pause", "power", "churn"})
+STOPPING = frozenset(
+    {
+        "kill",
+        "pause",
+        "power",
+        "churn",
+        "crash",
+        "comeback",
+        "deposed",
+        "survivors",
+        "bounce",
+        "steady",
+    }
+)
 """Faults that stop the server of each node that they hit, or cut the node off from all others."""
 
 MAX_INEFFECTIVE_SHARE = 0.1

@@ -290,6 +290,8 @@ def _works(spec: RunSpec, family: str, runtime: Runtime, target: Target) -> bool
     nemesis = plugins.nemesis(family)
     if all(it.by_name for it in nemesis.variants.values()) or lacks(runtime, nemesis, target):
         return False
+    if getattr(nemesis, "by_name_on_real_nodes", False) and not isinstance(runtime, OwnsEventLoop):
+        return False
     try:
         make_schedule(replace(spec, nemeses=(family,)), {family: nemesis})
     except UsageError:  # it needs more nodes

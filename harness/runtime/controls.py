@@ -451,6 +451,8 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
         case "disk" | "power" | "io":
             reason = abilities["disks"]
             return None if reason is None else f"{reason}; or use --runtime sim"
+        case "steady":
+            return "only a simulated network has no jitter (--runtime sim)"
         case "message":
             return "only a simulated network can cut between two messages (--runtime sim)"
         case _:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -40,6 +40,11 @@ class Disks:
         answer = await self._agent.request("damage", node=node, how=how)
         where: str | None = answer["where"]
         return where
+
+    async def stall(self, node: str, chance: float, spared: Collection[str] = ()) -> str | None:
+        answer = await self._agent.request("stall", node=node, chance=chance, spared=sorted(spared))
+        at: str | None = answer["at"]
+        return at
 
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)

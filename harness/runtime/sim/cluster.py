@@ -10,7 +10,7 @@ from typing import NoReturn
 
 from harness.core.cluster import ClockSkew, DiskCounts, DiskTrouble, Place, ProcessState, ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.sim.host import SYNC_NS, SimHost
+from harness.runtime.sim.host import SYNC_NS, SYNC_SPREAD_NS, SimHost
 from harness.runtime.sim.loop import SimLoop
 from harness.runtime.sim.network import LATENCY_NS, SimNetwork
 
@@ -109,6 +109,9 @@ class SimDisks:
         assert host.state == "gone"
         return host.disk.damage(how)
 
+    async def stall(self, node: str, chance: float, spared: Collection[str] = ()) -> str | None:
+        return self.hosts[node].disk.stalls.arm(chance, spared)
+
     async def repair(self, node: str) -> None:
         self.hosts[node].disk.repair()
 
@@ -131,6 +134,12 @@ class SimCluster:
         self.processes = SimProcesses(hosts)
         self.clocks = SimClocks(hosts)
         self.disks = SimDisks(hosts)
+
+    def set_latency(self, constant_ns: int | None) -> None:
+        """Implements :class:`~harness.core.cluster.RemovesJitter`."""
+        self.network.set_latency(constant_ns)
+        for host in self.hosts.values():
+            host.sync_spread_ns = SYNC_SPREAD_NS if constant_ns is None else 0
 
     def place(self, node: str) -> Place:
         """The addresses and the home of a node.

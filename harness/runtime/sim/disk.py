@@ -1,4 +1,7 @@
-"""The disk of a simulated host, with the interface that a server uses."""
+"""The disk of a simulated host, with the interface that a server uses.
+
+Removals become durable with the next ``create``. A power loss before that may undo the latest ones.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +13,22 @@ from collections.abc import Sequence
 from harness.agent.disk import Disk, File
 
 
+class Stalled(BaseException):
+    """Ends the turn of a server that stalls at a file operation. Servers must not catch it."""
+
+
 class SimDisk(Disk):
     """A node's data directory. Implements :class:`~harness.core.simulation.Files`."""
 
-    def __init__(self, node: str, rng: random.Random) -> None:
+    def __init__(
+        self, node: str, rng: random.Random, removals: random.Random | None = None
+    ) -> None:
+        """``removals`` chooses the removed files that return after a power loss."""
         super().__init__(rng)
         self.node = node
+        self._removals = removals or rng
+        self._removed: list[tuple[str, File]] = []
+        """The files whose removal is not durable yet, in the order of their removal."""
 
     def names(self) -> Sequence[str]:
         return sorted(self.files)
@@ -23,36 +36,53 @@ class SimDisk(Disk):
     def read(self, name: str) -> bytes:
         return bytes(self._file(name).data)
 
-    def change(self, path: str = "") -> None:
-        """Must be called before each change. Checks that the disk allows changes.
+    def _before(self, operation: str, name: str) -> None:
+        """Completes the last sync, and stalls the server if a fault wants to crash it here.
 
-        Also completes the last sync. A server changes nothing while it waits for a sync, so a
-        change shows that the sync has ended. A later power loss must not affect the synced data.
+        A server changes nothing while it waits for a sync, so a change shows that the sync has
+        ended. A later power loss must not affect the synced data.
         """
         if self._synced is not None:
             self._synced.settle()
-        super().change(path)
+        if self.stalls.chance and self.stalls.before(operation, name):
+            raise Stalled
 
     def append(self, name: str, data: bytes) -> None:
+        self._before("append", name)
         self.change(self.path(name))
         self._file(name).data += data
 
     def sync(self, name: str) -> None:
         """Begins a sync, which ends at :meth:`settle`."""
+        self._before("sync", name)
         self.begin_sync(self._file(name), self.path(name))
 
     def create(self, name: str, data: bytes) -> None:
+        self._before("create", name)
         self.change(self.path(name))
         self.files[name] = File(bytearray(data), len(data))
+        self._removed.clear()
 
     def truncate(self, name: str, size: int) -> None:
-        self.change(self.path(name))
+        self._before("truncate", name)
+        self.change(self.path(name), frees=True)
         self._file(name).truncate(size)
 
     def remove(self, name: str) -> None:
-        self.change(self.path(name))
-        self._file(name)
+        self._before("remove", name)
+        self.change(self.path(name), frees=True)
+        self._removed.append((name, self._file(name)))
         del self.files[name]
+
+    def lose_power(self) -> int:
+        removed, self._removed = self._removed, []
+        if removed:
+            self.files.update(removed[self._removals.randint(0, len(removed)) :])
+        return super().lose_power()
+
+    def wipe(self) -> int:
+        self._removed.clear()
+        return super().wipe()
 
     def path(self, name: str) -> str:
         return f"{self.node}/{name}"

@@ -7,10 +7,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from harness.agent.stalls import IDLE
 from harness.core.cluster import ClockSkew, ProcessState
 from harness.core.rng import derive
 from harness.core.simulation import Files, Simulable, SimulatedServer
-from harness.runtime.sim.disk import SimDisk
+from harness.runtime.sim.disk import SimDisk, Stalled
 from harness.runtime.sim.loop import EPOCH_NS, SimLoop
 from harness.runtime.sim.network import SimNetwork
 from harness.runtime.sim.random_stream import random_stream
@@ -114,7 +115,10 @@ class SimHost:
     ) -> None:
         self.node, self.nodes, self.home = node, nodes, home
         self.clocks = HostClocks(loop)
-        self.disk = SimDisk(node, derive(seed, f"sim/disk/{node}"))
+        self.disk = SimDisk(
+            node, derive(seed, f"sim/disk/{node}"), derive(seed, f"sim/removals/{node}")
+        )
+        self.sync_spread_ns = SYNC_SPREAD_NS
         self.files: Files = self.disk
         self.state = "gone"
         self.starts = 0
@@ -168,6 +172,9 @@ class SimHost:
             self.log(f"cannot start: {error}")
             self.fail(str(error))
             return
+        except Stalled:
+            self.syncing = True
+            return
         self.disk.settle()
         self._network.connect(self.node)
         self._turn_soon()
@@ -207,6 +214,7 @@ class SimHost:
         self._boot_pending = False
         self._epoch += 1
         self._inbox.clear()
+        self.disk.stalls.restart()
         self._turn_scheduled = self.syncing = False
         self._cancel_alarm()
         self._network.disconnect(self.node)
@@ -250,7 +258,10 @@ class SimHost:
             call, arguments = inbox.popleft()
             call(*arguments)
         if self._epoch == epoch:
-            server.wake()
+            try:
+                server.wake()
+            except Stalled:
+                self.syncing = True  # The server waits for its disk until it is killed.
 
     # -- Endpoint -------------------------------------------------------------------------------
 
@@ -365,7 +376,7 @@ class SimHost:
         self._turn_soon()
 
     def sync_then(self, done: Callable[[], None]) -> None:
-        took_ns = SYNC_NS + self._random.exponential(SYNC_SPREAD_NS)
+        took_ns = SYNC_NS + self._random.exponential(self.sync_spread_ns)
         took_ns += self.disk.extra_ns()
         self.syncing = True
         self._queue.at(self._queue.now_ns + took_ns, self._synced, self._epoch, done)
@@ -373,6 +384,8 @@ class SimHost:
     def _synced(self, epoch: int, done: Callable[[], None]) -> None:
         if epoch == self._epoch:
             self.disk.settle()
+            if self.disk.stalls.chance and self.disk.stalls.before(IDLE):
+                return
             self.syncing = False
             self._inbox.appendleft((done, ()))
             self._turn_soon()

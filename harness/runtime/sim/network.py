@@ -22,17 +22,17 @@ connections also survive the few seconds that faults last.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
 from harness.core.cluster import CLIENTS, Link, LinkBehaviour, LinkCounts
 from harness.core.units import MILLISECOND
 from harness.runtime.controls import LinkFaults, check_nodes
+from harness.runtime.sim.channel import UNORDERED, Channel, Endpoint, Held, LateMessage, PendingCut
 from harness.runtime.sim.loop import SimLoop
-from harness.runtime.sim.random_stream import RandomStream, random_stream
+from harness.runtime.sim.random_stream import random_stream
 
 LATENCY_NS = 150_000
 """The minimum delay of a message."""
@@ -54,95 +54,6 @@ BUFFER_NS = 500 * MILLISECOND
 It is measured as the time that the link takes to send a full buffer.
 """
 PROBE_BYTES = 64
-UNORDERED = 0
-"""The sequence number of messages that are delivered regardless of order."""
-
-
-class Endpoint(Protocol):
-    """A node as the network sees it: its state, and the methods that receive messages."""
-
-    def listening(self) -> bool:
-        """Does a process accept connections? A paused one does, because its kernel does."""
-
-    def leads(self) -> bool:
-        """Does its server consider itself the leader?"""
-
-    def arrive(self, peer: str, message: Any) -> None:
-        """Receives a message."""
-
-    def disconnected(self, peer: str) -> None:
-        """Called when the connection *to* a peer was closed."""
-
-    def arrive_corrupted(self, peer: str, data: bytes) -> bool:
-        """Receives corrupted bytes. Returns True if they were accepted as a message."""
-
-
-@dataclass(slots=True)
-class Channel:
-    """A directed link and the connection on it.
-
-    ``epoch`` increases with each connection, and messages of earlier connections are never
-    delivered. ``sent`` and ``received`` count the messages of the current connection. A message
-    that overtakes earlier ones waits in ``early``. A message that a cut dropped waits in
-    ``unacked`` until it is sent again.
-    """
-
-    source: str
-    target: str
-    random: RandomStream
-    cut: bool = False
-    rejects: bool = False
-    """Does the sender get a reset for each dropped packet?"""
-    connected: bool = False
-    dialling: bool = False
-    epoch: int = 0
-    last_ns: int = 0
-    sent: int = 0
-    received: int = 0
-    unacked: list[tuple[int, Any]] = field(default_factory=list)
-    early: dict[int, Any] = field(default_factory=dict)
-    orphaned: bool = False
-    """Does the connection lead to a server that has ended? Then every message is answered with a
-    reset."""
-    unacked_since_ns: int | None = None
-    behaviour: LinkBehaviour | None = None
-    holds: bool = False
-    """Whether a fault makes the messages on this link wait."""
-    dropped: int = 0
-    counts: Counter[str] = field(default_factory=Counter)
-    """What the link's faults did to messages, as numbers.
-
-    The keys are the fields of :class:`~harness.core.cluster.LinkCounts`.
-    """
-    waiting: deque[tuple[int, Callable[[], None]]] = field(default_factory=deque)
-    """The messages that the link holds: since when, and the function that delivers them."""
-
-    def end(self) -> None:
-        """Ends the connection. Messages under way are lost."""
-        self.epoch += 1
-        self.sent = self.received = 0
-        self.unacked.clear()
-        self.early.clear()
-        self.unacked_since_ns = None
-        self.orphaned = False
-
-
-@dataclass(slots=True)
-class PendingCut:
-    """A planned cut that isolates a leader after it has sent a number of messages.
-
-    ``counts`` is the number of messages from leaders in ``nodes`` that have arrived over each link
-    since the cut was planned. The first ``messages`` messages of a link arrive. The next one is
-    dropped, and its sender is isolated.
-
-    ``victim`` is an asyncio future. Its result is the isolated node.
-    """
-
-    owner: str
-    nodes: frozenset[str]
-    messages: int
-    victim: Any
-    counts: Counter[Link] = field(default_factory=Counter)
 
 
 class SimNetwork:
@@ -167,6 +78,7 @@ class SimNetwork:
         }
         self._faults = LinkFaults(nodes)
         self._has_cuts = False
+        self._latency_ns, self._spread_ns = LATENCY_NS, SPREAD_NS
         self._pending_cuts: list[PendingCut] = []
         self.client_cuts: dict[str, bool] = {}
         """Nodes that clients cannot reach, and whether the clients get a reset."""
@@ -196,7 +108,8 @@ class SimNetwork:
             if channel.source == node:
                 channel.connected = channel.dialling = False
                 channel.end()
-            elif channel.target == node and channel.connected:
+            channel.receivers += channel.target == node
+            if channel.target == node and channel.connected:
                 channel.orphaned = True
                 if channel.cut or self.channels[node, channel.source].cut:
                     self._start_timers(channel)
@@ -273,7 +186,11 @@ class SimNetwork:
             channel.unacked_since_ns = None
             unacked, channel.unacked = channel.unacked, []
             for number, message in unacked:
-                due_ns = self._queue.now_ns + LATENCY_NS + channel.random.exponential(SPREAD_NS)
+                due_ns = (
+                    self._queue.now_ns
+                    + self._latency_ns
+                    + channel.random.exponential(self._spread_ns)
+                )
                 due_ns = self._delayed(channel, due_ns, 0)
                 self._queue.at(due_ns, self._arrive, channel, epoch, number, message)
             return
@@ -285,14 +202,14 @@ class SimNetwork:
         self, source: str, targets: Iterable[str], message: Any, encode: Callable[[Any], bytes]
     ) -> None:
         """Sends a message to each target that is connected."""
-        leaves_ns = self._queue.now_ns + LATENCY_NS
+        leaves_ns = self._queue.now_ns + self._latency_ns
         for target in targets:
             channel = self.channels[source, target]
             if not channel.connected:
                 continue
             if self._has_cuts and not self._pass_cut(channel):
                 continue
-            due_ns = leaves_ns + channel.random.exponential(SPREAD_NS)
+            due_ns = leaves_ns + channel.random.exponential(self._spread_ns)
             if channel.behaviour is not None:
                 due_ns = self._apply_behaviour(channel, channel.behaviour, message, encode, due_ns)
                 if due_ns == 0:
@@ -404,7 +321,7 @@ class SimNetwork:
 
     def _arrive_corrupted(self, channel: Channel, epoch: int, data: bytes) -> None:
         if channel.holds:
-            self._hold(channel, partial(self._arrive_corrupted, channel, epoch, data))
+            self._hold(channel, partial(self._arrive_corrupted, channel, epoch, data), epoch)
             return
         if epoch != channel.epoch:
             return
@@ -417,22 +334,23 @@ class SimNetwork:
         else:
             self._later(LATENCY_NS, self._break, channel, epoch)
 
-    def _hold(self, channel: Channel, arrive: Callable[[], None]) -> None:
-        channel.waiting.append((self._queue.now_ns, arrive))
+    def _hold(self, channel: Channel, arrive: Callable[[], None], *message: Any) -> None:
+        channel.waiting.append(Held(self._queue.now_ns, arrive, *message))
         channel.counts["held"] += 1
 
     def _let_go(self, channel: Channel, messages: int) -> None:
         """Delivers messages that the link holds, the oldest first. ``messages`` is their number."""
         holds, channel.holds = channel.holds, False
         for _ in range(min(messages, len(channel.waiting))):
-            since_ns, arrive = channel.waiting.popleft()
-            channel.counts.update(released=1, waited_ns=self._queue.now_ns - since_ns)
-            arrive()
+            held = channel.waiting.popleft()
+            channel.counts.update(released=1, waited_ns=self._queue.now_ns - held.since_ns)
+            held.arrive()
         channel.holds = holds
 
     def _arrive(self, channel: Channel, epoch: int, number: int, message: Any) -> None:
         if channel.holds:
-            self._hold(channel, partial(self._arrive, channel, epoch, number, message))
+            arrive = partial(self._arrive, channel, epoch, number, message)
+            self._hold(channel, arrive, epoch, number, message)
             return
         if epoch != channel.epoch:
             return
@@ -554,6 +472,15 @@ class SimNetwork:
         channel = self.channels[link]
         self._let_go(channel, len(channel.waiting) if packets is None else packets)
 
+    def take_held(self, link: Link) -> Sequence[LateMessage]:
+        """Implements :class:`~harness.core.cluster.TakesHeldMessages`."""
+        return self.channels[link].take_waiting(self._endpoints[link[1]], self._queue.now_ns)
+
+    def set_latency(self, constant_ns: int | None) -> None:
+        """Gives all links the same latency without jitter. None restores the usual latency."""
+        usual = LATENCY_NS, SPREAD_NS
+        self._latency_ns, self._spread_ns = usual if constant_ns is None else (constant_ns, 0)
+
     async def shaped(self) -> Mapping[Link, LinkCounts]:
         return {link: LinkCounts(**it.counts) for link, it in self.channels.items()}
 
@@ -583,7 +510,7 @@ class SimNetwork:
             return None
         if channel.holds:
             return None
-        trip_ns = LATENCY_NS + channel.random.exponential(SPREAD_NS)
+        trip_ns = self._latency_ns + channel.random.exponential(self._spread_ns)
         behaviour = channel.behaviour
         if behaviour is None:
             return trip_ns

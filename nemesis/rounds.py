@@ -1,0 +1,247 @@
+"""Base classes of faults that repeat a short sequence of steps, a *round*, until they end.
+
+Each round has its own random choices, which depend only on the fault's seed and the round's number.
+So a shorter fault has the same first rounds.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from itertools import count
+from random import Random
+
+from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
+from harness.core.errors import EnvironmentFailure
+from harness.core.faults import Proof
+from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Resolved
+from harness.core.rng import derive
+from harness.core.units import MILLISECOND
+from harness.core.values import Value
+from harness.nemesis.disk import CrashRiskFault
+from harness.nemesis.faults import Ms, let_go, state_of, stop, until, wait_to_begin
+from harness.nemesis.links import COUNTERS, grown
+from harness.nemesis.planner import Draft, Family
+from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
+from harness.nemesis.shapes import between
+
+STEERING = "steering"
+"""The name of the reference count with which faults queue for the control of the links."""
+ASK_S = 0.05
+"""How long a round waits for the status of a node. A paused node uses up all this time."""
+POLL_S = 0.015
+ELECTION_S = 2.0
+"""How long a round waits for an election. Other faults may have taken the majority away."""
+
+Late = Callable[[], bool]
+"""Delivers a message that was taken from its link. Returns whether it arrived."""
+
+
+@dataclass(kw_only=True)
+class RoundsFault(CrashRiskFault):
+    """Base class of faults that work in rounds, and may kill any server for a short time."""
+
+    seed: int
+    who: Who = "all"
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.nodes = self.order
+        self.over = False
+        self.counts: Counter[str] = Counter()
+        """What happened in the rounds, for the proof."""
+        self.down: list[str] = []
+        self.killed: dict[str, None] = {}
+
+    def take_down(self, context: FaultContext, node: str) -> None:
+        """Notes that this fault kills a server, and has to restart it."""
+        context.take(DOWN, (node,))
+        self.down.append(node)
+        self.killed[node] = None
+        self.counts["kills"] += 1
+
+    async def kill(self, context: FaultContext, node: str) -> bool:
+        """Kills a server, unless it is paused or another fault needs it. Returns whether it did."""
+        if await state_of(context, node) != "running" or node in context.held(DOWN):
+            return False
+        self.take_down(context, node)
+        await context.cluster.processes.kill(node)
+        return True
+
+    async def start(self, context: FaultContext, nodes: Iterable[str]) -> None:
+        """Restarts those of the nodes that this fault has killed."""
+        for node in [it for it in nodes if it in self.down]:
+            await let_go(context, DOWN, context.cluster.processes.start, node)
+            self.down.remove(node)
+
+    async def finish(self) -> None:
+        """Waits until the current round is over."""
+        self.over = True
+        await asyncio.gather(*self.tasks)
+
+
+@dataclass(kw_only=True)
+class SteeringFault(RoundsFault):
+    """Base class of faults that decide in each step of a round which links hold their packets.
+
+    A link that holds packets keeps its connection. So it works again at once, unlike a link that
+    was cut. Faults of this class take turns round by round, because they would spoil each other.
+
+    Attributes:
+        latency_ms: the delay on all links during a round. It gives the fault time to act between
+            two messages.
+    """
+
+    latency_ms: Ms
+
+    what = ""
+    """The fault as text."""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.links = between(self.order, self.order)
+        self.held: frozenset[Link] = frozenset()
+
+    async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        """Makes one round. Afterwards all links are released, and killed servers restart."""
+        raise NotImplementedError
+
+    def outcome(self) -> str:
+        """What the rounds achieved, as text."""
+        raise NotImplementedError
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        """Waits for a leader. A background task makes the rounds."""
+        leader = await wait_to_begin(
+            context, "a leader", lambda: self._turn(context), LEADER_WAIT_S, POLL_S
+        )
+        if leader is None:
+            raise EnvironmentFailure("there was no leader")
+        self.before = await context.cluster.network.shaped()
+        self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
+        return Resolved(self.what, {"nodes": self.nodes})
+
+    async def _turn(self, context: FaultContext) -> NodeStatus | None:
+        """The leader, if there is one and it is this fault's turn."""
+        context.take(STEERING, (STEERING,))
+        if next(iter(context.claims.of(STEERING).by_fault)) != context.id:
+            return None
+        leader = await context.leading(ASK_S)
+        if leader is None:
+            await asyncio.sleep(ASK_S)
+        return leader
+
+    async def _rounds(self, context: FaultContext, leader: NodeStatus | None) -> None:
+        for number in count():
+            rng = derive(self.seed, f"round/{number}")
+            while leader is None:
+                if self.over:
+                    context.release(STEERING)
+                    return
+                await asyncio.sleep(POLL_S)
+                leader = None if self.over else await self._turn(context)
+            # Other faults must not take these links for cut or slow by mistake.
+            context.take("cut", self.links)
+            context.take(COUNTERS["slow"], self.links)
+            await self.hold(context, ())
+            await self.round(context, rng, leader)
+            self.counts["rounds"] += 1
+            await self._release(context)
+            await self.start(context, self.order)
+            leader = None
+            await asyncio.sleep(rng.uniform(0, 0.06))
+
+    async def _release(self, context: FaultContext) -> None:
+        await context.cluster.network.shape(context.id, {})
+        self.held = frozenset()
+        for claim in ("cut", COUNTERS["slow"], STEERING):
+            context.release(claim)
+
+    async def hold(self, context: FaultContext, links: Collection[Link]) -> None:
+        """Holds the packets on these links, and releases those on all other links."""
+        self.held = frozenset(links)
+        delay_ns = self.latency_ms * MILLISECOND
+        ways = LinkBehaviour(delay_ns), LinkBehaviour(delay_ns, holds=True)
+        wanted = {link: ways[link in self.held] for link in sorted(self.links)}
+        await context.cluster.network.shape(context.id, wanted)
+
+    def take(self, context: FaultContext, links: Collection[Link]) -> list[Late]:
+        """Takes the held messages from links. They are lost unless the caller delivers them.
+
+        Only a simulated network can do this. On real nodes, the packets stay where they are.
+        """
+        network = context.cluster.network
+        if not isinstance(network, TakesHeldMessages):
+            return []
+        return [late for link in sorted(links) for late in network.take_held(link)]
+
+    async def hops(self, number: float) -> None:
+        """Waits as long as this number of messages take, if each is the answer to the last one."""
+        await asyncio.sleep(number * (self.latency_ms + 1) / 1000)
+
+    async def elected(
+        self, context: FaultContext, after: NodeStatus, poll_s: float = POLL_S
+    ) -> NodeStatus | None:
+        """Waits for a leader in a later term than ``after``. None if none is elected in time."""
+
+        async def later() -> NodeStatus | None:
+            leader = await context.leading(ASK_S)
+            return leader if leader and leader.term > after.term else None
+
+        return await until(later, min(ELECTION_S, context.left_s()), poll_s)
+
+    def followers(self, rng: Random, leader: str) -> list[str]:
+        """All other nodes in a random order."""
+        others = [node for node in self.order if node != leader]
+        return rng.sample(others, len(others))
+
+    async def prove(self, context: FaultContext) -> Proof:
+        """Waits for the last round. Checks that packets were held."""
+        await self.finish()
+        after = await context.cluster.network.shaped()
+        held = sum(grown(self.before, after, link, "held") for link in self.links)
+        figures: dict[str, Value] = {**self.counts, "held": held}
+        if not held:
+            return Proof(False, "no packet was held", figures)
+        rounds = f"{self.counts['rounds']} round{'s' * (self.counts['rounds'] != 1)}"
+        return Proof(True, f"{held} packets held in {rounds}; {self.outcome()}", figures)
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Releases all links and restarts killed servers. Checks that probes pass."""
+        try:
+            await stop(self.tasks)
+        finally:
+            await self._release(context)
+        restarted = await self.restart(context, "probes pass all links", self.killed)
+        blocked = self.links
+
+        async def still_blocked() -> frozenset[Link]:
+            nonlocal blocked
+            passed = await context.cluster.network.probe(sorted(blocked - context.held("cut")))
+            blocked = frozenset(it for it, ok in passed.items() if not ok) - context.held("cut")
+            return blocked
+
+        if await until(still_blocked, 10.0, none=True):
+            return Proof(False, "no packet passes " + " ".join(map("→".join, sorted(blocked))))
+        return restarted
+
+
+class Steering(Family):
+    """Base class of the nemeses whose faults are a :class:`SteeringFault`."""
+
+    capability = "late"
+    colour = "partition"
+    least_nodes = 3
+    requires = (HasLeader, "it cannot report its leader")
+    by_name_on_real_nodes = True
+    latency_ms = (2, 8)
+
+    def draw(self, draft: Draft) -> dict[str, Value]:
+        return {
+            "how": draft.variant,
+            "order": draft.order(),
+            "latency_ms": draft.rng.randint(*self.latency_ms),
+            "seed": draft.rng.getrandbits(30),
+        }
