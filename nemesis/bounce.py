@@ -34,6 +34,8 @@ class BounceFault(SteeringFault):
         late: list[Late] = []
         for left in reversed(range(rng.randint(3, 4))):
             await self.hold(context, answers)
+            context.burst(leader.node, rng.randint(0, 4))  # so that old answers are out of date
+            await self.hops(3)
             context.burst(node, rng.randint(3, 8))
             await self.hops(rng.uniform(0.5, 2))
             self.counts["late"] += sum(deliver() for deliver in late)

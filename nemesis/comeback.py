@@ -163,10 +163,8 @@ class ComebackFault(SteeringFault):
         return leader is not None and leader.node == old
 
     def outcome(self) -> str:
-        counts = self.counts
-        return (
-            f"leaders that returned: {counts['returns']}, with a shorter log: {counts['shorter']}"
-        )
+        returns, shorter = self.counts["returns"], self.counts["shorter"]
+        return f"leaders that returned: {returns}, with a shorter log: {shorter}"
 
 
 class DeposedFault(ComebackFault):

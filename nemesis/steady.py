@@ -111,14 +111,12 @@ class SplitFault(SteeringFault):
         self.take(context, self.held)
         if rng.random() < 0.5:
             await self.hold(context, ())
-        await self.hops(1)
-        statuses = await target.statuses(context.cluster, ASK_S)
-        self.counts["ties"] += sum(it.role == "candidate" for it in statuses.values()) > 1
-        await self.elected(context, leader)
+        new = await self.elected(context, leader)
+        self.counts["ties"] += new is not None and new.term > leader.term + 1
         _set_latency(context, None)
 
     def outcome(self) -> str:
-        return f"elections with several candidates: {self.counts['ties']}"
+        return f"rounds with a split vote: {self.counts['ties']}"
 
     async def end(self, context: FaultContext) -> Proof:
         """Restores the jitter and releases all links."""

@@ -106,6 +106,20 @@ session-reads: ZooKeeper's reads
     Before a read, a node waits only for the writes of its own clients.
 own-commits-first: long forks in RDS PostgreSQL 17.4
     A node shows the commits of its own clients at once, and other commits up to 300 ms later.
+match-kept: leaders that do not reset their state for each term
+    A node that leads again believes that followers still have what they confirmed in its last term.
+whole-log-confirmed: followers that answer with the length of their log
+    A follower confirms its whole log, even if the message ends before entries that conflict.
+old-answer-counted: leaders that do not compare the term of an answer
+    A leader counts confirmations that were meant for one of its earlier terms.
+longer-log-wins: a common mistake in the comparison of logs
+    Nodes vote for a candidate with a longer log, even if its last entry has an earlier term.
+read-numbers-restart: request counters that are only in memory
+    A node numbers its reads from 1 after each start, so an old answer can fit a new read.
+timeout-not-random: elections with a fixed time-out
+    Only the first election time-out is random, so later only jitter can end split votes.
+recovery-not-synced: recovery that takes the page cache for the disk
+    After a kill, a server confirms entries that it finds in its log, but that were never synced.
 """.splitlines()
 
 BUGS = tuple(

@@ -346,6 +346,8 @@ class Node:
             self._reads = []
         if self._reads and self.raft.leader is not None:
             context = self._next_id()
+            if "read-numbers-restart" in self.bugs:
+                context -= self.config.incarnation
             self._awaiting_index[context] = self._now_ms, self._reads
             self._reads = []
             self.raft.read_index(context)

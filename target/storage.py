@@ -166,6 +166,9 @@ class Storage:
         self._snapshot = self._read_snapshot()
         log = self._read_segments()
         self._hard = log.hard
+        if self._segments and self._bugs.isdisjoint(("log-not-fsynced", "recovery-not-synced")):
+            # The last process may have been killed between a write and its sync.
+            self._files.sync(self._segments[-1].name)
         entries = self._entries_after_snapshot(log)
         if not self._segments:
             self._add_segment()

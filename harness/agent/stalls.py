@@ -32,12 +32,12 @@ class Stalls:
         """See :meth:`harness.core.cluster.StallsDisks.stall`."""
         at, self.chance, self._spared = self.at, chance, spared
         if not chance:
-            self.at, self._previous = None, IDLE
+            self.forget()
         return at
 
-    def restart(self) -> None:
-        """Notes that the server has ended, so that the next operation is the first of a start."""
-        self.at, self._previous = None, "the start"
+    def forget(self) -> None:
+        """Forgets the server's operations, because it has ended or is not followed any more."""
+        self.at, self._previous = None, IDLE
 
     def before(self, operation: str, name: str = "") -> bool:
         """Notes that an operation on a file is next. Returns whether the server stalls first."""

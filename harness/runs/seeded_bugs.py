@@ -51,6 +51,11 @@ MIXES: Mapping[str, Mix] = {
     # With fewer nodes an earlier leader leads again sooner.
     "falls": Mix(("churn:message", "transfer"), "brutal", nodes=3),
     "members": Mix(("membership", "partition", "churn", "transfer"), "brutal"),
+    # Only with five or more nodes can a follower confirm entries that are overwritten later.
+    "returns": Mix(("comeback", "deposed"), "brutal", nodes=5),
+    "logs": Mix(("survivors",), "brutal"),
+    "crashes": Mix(("crash", "bounce"), "brutal"),
+    "ties": Mix(("steady",)),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),
 }

@@ -182,6 +182,8 @@ class Raft(State):
                 case _:
                     self._become_follower(message.term, None)
             return True
+        if isinstance(message, AppendReply) and "old-answer-counted" in self._bugs:
+            return True
         # The sender is in an earlier term. Without an answer it might never learn of this one.
         match message:
             case Append() | InstallSnapshot():
@@ -221,6 +223,8 @@ class Raft(State):
     def _set_role(self, role: Role) -> None:
         if role is Role.FOLLOWER and "vote-forgotten" in self._bugs:
             self.vote = None
+        if "match-kept" in self._bugs:
+            self._matches |= {name: peer.match for name, peer in self.peers.items()}
         self.role = role
         self.transferee = None
         self._votes = {}
@@ -298,6 +302,8 @@ class Raft(State):
         current = (message.last_term, message.last_index) >= (self.log.last_term, self.log.last)
         if "vote-behind-log" in self._bugs:
             current = True
+        if "longer-log-wins" in self._bugs:
+            current = current or message.last_index > self.log.last
         if message.pre:
             granted = current and message.term > self.term and not self._leader_is_alive()
             term = message.term if granted else self.term
@@ -341,6 +347,8 @@ class Raft(State):
         self.leader = self.name
         self._update_peers()
         self._quorum_due_ms = self.now_ms + self.config.election_ms[1]
+        for name in self._matches.keys() & self.peers.keys():
+            self.peers[name].match = self._matches[name]
         self.propose(NOOP, [b""])
         self._broadcast()
 
@@ -589,6 +597,8 @@ class Raft(State):
         self._confirm(sender, matched, message)
 
     def _confirm(self, sender: str, match: int, message: Append | InstallSnapshot) -> None:
+        if "whole-log-confirmed" in self._bugs:
+            match = self.log.last
         reply = AppendReply(self.term, True, 0, match, 0, message.round, self._identity)
         self._send_after_save(sender, reply)
 

@@ -26,7 +26,7 @@ class State:
         "_ready", "_replicated_to", "_reset", "_rng", "_seq", "_snapshot_unsaved",
         "_transfer_due_ms", "_vote_seq", "_voters", "_votes", "commit", "config", "leader", "log",
         "members", "name", "now_ms", "others", "peers", "quorum", "role", "round", "snapshot",
-        "term", "transferee", "vote", "voting",
+        "term", "transferee", "vote", "voting", "_matches",
     )
     # fmt: on
 
@@ -61,6 +61,8 @@ class State:
         self.peers: dict[str, Progress] = {}
         self._voters: tuple[Progress, ...] = ()
         self.round = 0
+        self._matches: dict[str, int] = {}
+        """Empty unless the node has the match-kept bug."""
         self._rng = rng
         self._votes: dict[str, bool] = {}
         self._heard_ms = now_ms - config.lease_ms
@@ -85,6 +87,8 @@ class State:
 
     def _wait_for_election(self) -> None:
         low, high = self.config.election_ms
+        if self.term and "timeout-not-random" in self._bugs:
+            low = high
         self._election_due_ms = self.now_ms + low + int(self._rng.random() * (high - low + 1))
 
     # -- members --------------------------------------------------------------------------------

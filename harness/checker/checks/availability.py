@@ -34,7 +34,7 @@ LEAST_NS = 2 * SECOND
 LEAST_CALLS = 3
 """A period without answers is a violation only if at least this many writes were sent in it."""
 
-STOPS = frozenset({"kill", "pause", "power", "restart"})
+STOPS = frozenset({"kill", "pause", "power", "restart", "steady"})
 """Faults that stop only the nodes that they name. All other nodes stay healthy."""
 
 

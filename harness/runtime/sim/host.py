@@ -214,7 +214,7 @@ class SimHost:
         self._boot_pending = False
         self._epoch += 1
         self._inbox.clear()
-        self.disk.stalls.restart()
+        self.disk.stalls.forget()
         self._turn_scheduled = self.syncing = False
         self._cancel_alarm()
         self._network.disconnect(self.node)
