@@ -22,11 +22,11 @@ class State:
     # fmt: off
     __slots__ = (
         "_bugs", "_election_due_ms", "_hard_saved", "_heard_ms", "_heartbeat_due_ms", "_identity",
-        "_lease_until_ms", "_may_send_more", "_pieces", "_pieces_of", "_quorum_due_ms", "_reads",
-        "_ready", "_replicated_to", "_reset", "_rng", "_seq", "_snapshot_unsaved",
+        "_lease_until_ms", "_matches", "_may_send_more", "_pieces", "_pieces_of", "_quorum_due_ms",
+        "_reads", "_ready", "_replicated_to", "_reset", "_rng", "_seq", "_snapshot_unsaved",
         "_transfer_due_ms", "_vote_seq", "_voters", "_votes", "commit", "config", "leader", "log",
         "members", "name", "now_ms", "others", "peers", "quorum", "role", "round", "snapshot",
-        "term", "transferee", "vote", "voting", "_matches",
+        "term", "transferee", "vote", "voting",
     )
     # fmt: on
 
