@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from harness.core.units import MILLISECOND
+
+NARROW_NS = 5 * MILLISECOND
+"""In a longer jump, so much happens that its most notable event need not be the trigger."""
+
 
 @dataclass(frozen=True, slots=True)
 class Estimate:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.core.explanation import Estimate, Jump
-from harness.core.units import MILLISECOND
+from harness.core.explanation import NARROW_NS, Estimate, Jump
 from harness.reports.words import instant, joined
 from harness.runs.explain.moments import confidence, largest_rise
 
@@ -19,9 +18,6 @@ REAL = (
     "Each run on real nodes has only the faults that began before the moment. So the probability "
     "is that of the same violation without any further fault."
 )
-
-NARROW_NS = 5 * MILLISECOND
-"""In a longer period, so much happens that its most notable event need not be the trigger."""
 
 
 def method(*, simulated: bool, scripted: bool) -> str:
