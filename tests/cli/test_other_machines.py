@@ -268,7 +268,7 @@ def test_a_stored_run_gives_no_permission(failed: Path) -> None:
     assert plan["spec"]["yes"] is False
     plan["spec"]["yes"] = True
     (failed / "plan.json").write_text(json.dumps(plan))
-    for command in ("replay", "shrink", "bisect --good HEAD~"):
+    for command in ("replay", "shrink", "explain", "bisect --good HEAD~"):
         assert_refused(harness(f"{command} {failed}"))
     assert len(calls("provision")) == 1
     assert harness(f"replay {failed} --yes").returncode == ExitCode.VIOLATION
