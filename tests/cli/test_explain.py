@@ -7,6 +7,7 @@ import shutil
 import signal
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from math import inf
 from pathlib import Path
 
@@ -31,7 +32,7 @@ LIGHT = RunSpec(runtime="sim", nodes=3, rate=20.0, concurrency=6, time_limit_s=6
 STALE = replace(
     LIGHT, nemeses=("partition:leader",), intensity="brutal", bugs=("local-read-leader",)
 )
-FEW = ("--moments", "6", "--test-count", "6")
+FEW = ("--moments", "5", "--test-count", "12")
 
 
 @pytest.fixture(scope="module")
@@ -81,14 +82,14 @@ def test_without_other_choices_each_continuation_is_the_original_run(
 def test_continuations_differ_only_after_the_moment(
     original: RunRecord, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    def keep(record: RunRecord, _signature: Signature) -> bool:
-        shutil.copytree(record.folder, tmp_path / str(cores) / record.digest)
+    def keep(where: Path, record: RunRecord, _signature: Signature) -> bool:
+        shutil.copytree(record.folder, where / record.digest)
         return True
 
     at_ns = original.faults[0].asked_ns + 100 * MILLISECOND
-    monkeypatch.setattr(continuations, "result_of", keep)
-    monkeypatch.setattr(continuations, "cores", lambda: cores)
-    for cores in (1, 2):  # noqa: B007
+    for cores in (1, 2):
+        monkeypatch.setattr(continuations, "cores", partial(int, cores))
+        monkeypatch.setattr(continuations, "result_of", partial(keep, tmp_path / str(cores)))
         assert three_continuations(original, at_ns) == [True] * 3
     one, two = (sorted(it.name for it in (tmp_path / name).iterdir()) for name in "12")
     assert one == two

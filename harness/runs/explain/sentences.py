@@ -62,11 +62,14 @@ def jump_words(jump: Jump, *, simulated: bool) -> str:
     before, after, events = jump.before, jump.after, jump.events
     rose = f"The probability rose from {before.probability:.0%} to {after.probability:.0%}"
     during = f" Active faults: {', '.join(jump.during)}." if jump.during else ""
-    if not simulated and len(events) > 1:
-        return f"{rose} with the faults {joined(tuple(it.fault for it in events), 'and')}."
+    faults = tuple(it.fault for it in events if it.kind == "fault")
+    if not simulated and len(faults) > 1:
+        return f"{rose} with the faults {joined(faults, 'and')}."
     if events and (not simulated or after.at_ns - before.at_ns <= NARROW_NS):
         return f"{rose} at {instant(events[0].at_ns)}, when {events[0].words}.{during}"
     period = f"{rose} between {instant(before.at_ns)} and {instant(after.at_ns)}."
+    if len(faults) > 1:
+        return f"{period} In this period, the faults {joined(faults, 'and')} began.{during}"
     return period + (f" In this period, {events[0].words}." if events else "") + during
 
 
