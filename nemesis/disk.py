@@ -20,8 +20,9 @@ from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import POLL_S, not_back, on_all, reasons, serving, state_of, until
+from harness.nemesis.intact import BEHIND, DAMAGED, leaves_majority
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.selectors import DOWN, ServerFault, few
+from harness.nemesis.selectors import DOWN, ServerFault, few, minority
 
 EFFECT_LIMIT_S = 6.0
 """The maximum time that a fault waits until it has affected every selected server."""
@@ -216,13 +217,19 @@ class DamageFault(CrashRiskFault):
         super().__post_init__()
         self.damaged: dict[str, str] = {}
         """Node → the damaged place."""
+        self.repaired: set[str] = set()
         self.was_read = False
         """Whether every server is known to have read its damaged data."""
+
+    def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
+        # One or two nodes have none to spare. There, the user has asked for this fault by name.
+        return not minority(len(context.cluster.nodes)) or leaves_majority(context, damaged=nodes)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Kills the selected servers, damages a file of each, and restarts them."""
         processes = context.cluster.processes
         await self.select(context, ("running", "stopped"), DOWN)
+        context.take(DAMAGED, self.nodes)
         await on_all(processes.kill, self.nodes, "not killed")
         for node in self.nodes:
             where = await self._damage(context, node)
@@ -283,6 +290,9 @@ class DamageFault(CrashRiskFault):
         for node in self.nodes:
             if await state_of(context, node) in states:
                 await disks_of(context).repair(node)
+                self.repaired.add(node)
+        context.claims.of(DAMAGED).take(BEHIND, self.damaged.keys() - self.repaired)
+        context.release(DAMAGED)
         return await self.restart(context, "the disks work again", await self.gone(context))
 
 
@@ -309,6 +319,10 @@ class Disk(Family):
         "lost-sync": Variant("one sync fails and loses its data; the next one succeeds"),
         "slow": Variant("every sync takes long"),
     }
+
+    def possible(self, nodes: int) -> list[str]:
+        """Leaves out damage if the other nodes would be no majority."""
+        return [it for it in super().possible(nodes) if minority(nodes) or it not in DAMAGES]
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         wanted = draw_few(draft)

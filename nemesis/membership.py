@@ -2,7 +2,7 @@
 
 Faults only do what an operator may do, so a correct system loses no data:
 
-- Only one node at a time loses its disk, and no other node is removed meanwhile.
+- A majority of the voters always keeps its data (:mod:`harness.nemesis.intact`).
 - A node that lost its disk is removed, and returns as a new member.
 
 Requests go to every node that considers itself the leader. This includes an old leader that is cut
@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import math
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal
@@ -36,6 +36,7 @@ from harness.nemesis.faults import (
     until,
     wait_to_begin,
 )
+from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, ServerFault, count_of
 
@@ -100,6 +101,11 @@ class MembersFault(ServerFault):
         """Node → the number of bytes that it lost."""
         self.down: tuple[str, ...] = ()
 
+    def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
+        if self.how in ALONE:
+            return leaves_majority(context, damaged=nodes)
+        return leaves_majority(context, removed=nodes)
+
     async def begin(self, context: FaultContext) -> Resolved:
         """Removes the nodes, takes away their vote, or empties their disk.
 
@@ -107,7 +113,10 @@ class MembersFault(ServerFault):
             EnvironmentFailure: no server was available, or no leader made the change in time.
         """
         membership = membership_of(context)
+        if self.how in ALONE:
+            await _note_voters(context)
         await self.select(context, ("running",), DOWN)
+        context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
         if self.how == "wipe":
             context.claims.of(STALE).take(STALE, nodes)
@@ -202,6 +211,15 @@ class RaceFault(ServerFault):
             EnvironmentFailure: no change was made in time.
         """
         membership, nodes = membership_of(context), self.order[:2]
+
+        async def safe() -> bool:
+            if not leaves_majority(context, removed=nodes):
+                await catch_up(context)
+            return leaves_majority(context, removed=nodes)
+
+        if not await wait_to_begin(context, "intact disks", safe, BEGIN_LIMIT_S):
+            raise EnvironmentFailure("no majority of the voters would keep its data")
+        context.claims.of(NO_VOTE).take(MEMBERS, nodes)
         self.tasks = [
             asyncio.create_task(self._operate(context, membership, node)) for node in nodes
         ]
@@ -235,6 +253,19 @@ class RaceFault(ServerFault):
         return await all_vote(context)
 
 
+async def _note_voters(context: FaultContext) -> None:
+    """Asks the leader for the voters, and records the nodes that are not among them.
+
+    Raises:
+        EnvironmentFailure: no leader answered in time.
+    """
+    ask = partial(membership_of(context).members, context.cluster, ASK_S)
+    members = await wait_to_begin(context, "a leader", ask, BEGIN_LIMIT_S)
+    if members is None:
+        raise EnvironmentFailure("the voters are unknown, because there is no leader")
+    context.claims.of(NO_VOTE).take(MEMBERS, {*context.cluster.nodes} - {*members.voters})
+
+
 async def all_vote(context: FaultContext) -> Proof:
     """Changes the members until all nodes vote. If that fails, the proof says what is missing."""
     state, done = "", False
@@ -249,6 +280,8 @@ async def all_vote(context: FaultContext) -> Proof:
 
     await until(over, UNDO_LIMIT_S)
     if done:
+        for what in (DAMAGED, NO_VOTE):
+            context.claims.of(what).release(MEMBERS)
         return Proof(True, state)
     nodes = context.cluster.nodes
     gone = [node for node in nodes if await state_of(context, node) == "gone"]

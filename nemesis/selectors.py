@@ -12,6 +12,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
 from harness.nemesis.faults import state_of, wait_to_begin
+from harness.nemesis.intact import catch_up
 
 DOWN, PAUSED = "down", "paused"
 """The names of two reference counts: for servers kept down, and for servers kept paused."""
@@ -126,29 +127,40 @@ class ServerFault:
         self.tasks: list[asyncio.Task[None]] = []
         """Background tasks. They run until the fault ends."""
 
+    def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:  # noqa: ARG002
+        """Whether the fault may hit these nodes. See :mod:`harness.nemesis.intact`."""
+        return True
+
     async def select(self, context: FaultContext, states: Collection[str], claim: str) -> None:
         """Selects servers and reserves them under the reference count ``claim``.
 
         A server is available if its state is in ``states`` and no other fault has reserved it under
         ``claim``. Waits until a server is available. With the selector ``leader``, waits until the
-        leader is available.
+        leader is available. Selects fewer servers if :meth:`is_safe` does not allow all of them.
 
         Raises:
             EnvironmentFailure: no server was available within :data:`LEADER_WAIT_S`.
         """
-        times, able = patience(), set[str]()
+        times, able, free = patience(), set[str](), set[str]()
 
         async def found() -> bool:
+            nonlocal able, free
+            if not self.is_safe(context, choose(self.who, self.order, self.leader, self.order)):
+                await catch_up(context)
             self.leader = await context.leader(next(times)) if self.who == "leader" else None
             fit = {node for node in self.order if await state_of(context, node) in states}
-            able.clear()
-            able.update(fit - context.held(claim))
+            free = fit - context.held(claim)
+            able = {node for node in free if self.is_safe(context, (node,))}
             return bool(able) and (self.who != "leader" or self.leader in able)
 
         what = "a leader" if self.who == "leader" else "a server"
         await wait_to_begin(context, what, found, LEADER_WAIT_S, 0.1)
         # There is no await between the last check and `take`, so no other fault takes these nodes.
         self.nodes = choose(self.who, self.order, self.leader, able)
+        while self.nodes and not self.is_safe(context, self.nodes):
+            self.nodes = self.nodes[:-1]
+        if free and not self.nodes:
+            raise EnvironmentFailure("no majority of the voters would keep its data")
         if not self.nodes:
             wanted = " or ".join(sorted(states))
             raise EnvironmentFailure(f"no server is {wanted} and free of other faults")
