@@ -168,6 +168,14 @@ class OwnsEventLoop(Protocol):
 
 
 @runtime_checkable
+class ReportsExits(Protocol):
+    """A :class:`~harness.core.cluster.ProcessControl` that knows at once when a server exits."""
+
+    def on_exit(self, report: Callable[[str], None]) -> None:
+        """Calls ``report(node)`` whenever a server ends although the harness did not end it."""
+
+
+@runtime_checkable
 class Exchanges(Protocol):
     """A cluster that delivers the requests of clients without sockets."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import NoReturn
@@ -29,6 +29,11 @@ class SimProcesses:
     """Controls simulated servers. Implements :class:`~harness.core.cluster.ProcessControl`."""
 
     hosts: Mapping[str, SimHost]
+
+    def on_exit(self, report: Callable[[str], None]) -> None:
+        """Implements :class:`~harness.core.simulation.ReportsExits`."""
+        for host in self.hosts.values():
+            host.report_exit = report
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Starts the simulated server that the target provides. Ignores the command in ``spec``."""

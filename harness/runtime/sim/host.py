@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
@@ -34,6 +35,9 @@ CODEC_EVERY = 16
 This is enough to notice within a second that the codec changes messages of some kind. To encode and
 decode all messages would take a third of a run's time.
 """
+
+UNCAUGHT = (Exception, SystemExit)
+"""If a server's code raises one of these, only this server ends, like a real process."""
 
 Answer = Callable[[int, Mapping[str, object]], None]
 
@@ -122,6 +126,7 @@ class SimHost:
         self.files: Files = self.disk
         self.state = "gone"
         self.starts = 0
+        self.report_exit: Callable[[str], None] = lambda _node: None
         self._queue, self._network, self._seed = loop.queue, network, seed
         self._random = random_stream(loop.queue, seed, f"sim/machine/{node}")
         self._target = target
@@ -175,6 +180,9 @@ class SimHost:
         except Stalled:
             self.syncing = True
             return
+        except UNCAUGHT as error:
+            self._crash(error)
+            return
         self.disk.settle()
         self._network.connect(self.node)
         self._turn_soon()
@@ -195,7 +203,10 @@ class SimHost:
         """Stops the server in an orderly way, or kills it if it is paused or still starting."""
         if self._server is not None:
             if self.state == "running":
-                self._server.stop()
+                try:
+                    self._server.stop()
+                except UNCAUGHT as error:
+                    self._crash(error)
             else:
                 self._server.abandon()
         self._end()
@@ -204,7 +215,13 @@ class SimHost:
         self.log(f"gives up: {words}")
         if self._server is not None:
             self._server.abandon()
-        self._end()
+        if self.state != "gone":
+            self._end()
+            self.report_exit(self.node)
+
+    def _crash(self, error: BaseException) -> None:
+        self.log("".join(traceback.format_exception(error)).rstrip())
+        self.fail(f"{type(error).__name__}: {error}")
 
     def _end(self) -> None:
         if self.state == "gone":
@@ -254,14 +271,16 @@ class SimHost:
         if self.state != "running" or server is None:
             return
         inbox = self._inbox
-        while inbox and self._epoch == epoch:
-            call, arguments = inbox.popleft()
-            call(*arguments)
-        if self._epoch == epoch:
-            try:
+        try:
+            while inbox and self._epoch == epoch:
+                call, arguments = inbox.popleft()
+                call(*arguments)
+            if self._epoch == epoch:
                 server.wake()
-            except Stalled:
-                self.syncing = True  # The server waits for its disk until it is killed.
+        except Stalled:
+            self.syncing = True  # The server waits for its disk until it is killed.
+        except UNCAUGHT as error:
+            self._crash(error)
 
     # -- Endpoint -------------------------------------------------------------------------------
 
@@ -292,6 +311,9 @@ class SimHost:
             message = server.decode(data)
         except ValueError as error:
             self.log(f"dropped a connection from {peer}: {error}")
+            return False
+        except UNCAUGHT as error:
+            self._crash(error)
             return False
         self.arrive(peer, message)
         return True
