@@ -17,6 +17,7 @@ from harness.core.cluster import DiskControl, DiskTrouble, HasDisks
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
+from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import POLL_S, not_back, on_all, reasons, serving, state_of, until
@@ -36,6 +37,8 @@ FILL_LIMIT_S = 10.0
 Data can be damaged only while the server is down. So the fault starts the server, kills it after
 :data:`FILL_S`, and repeats this until there is data.
 """
+ONLY_SLOWER = ("slow", "io", "cpu")
+"""Variants that cause no errors, and so give a server no reason to exit."""
 DAMAGES: Mapping[str, str] = {
     "flip": "bits flipped",
     "misdirect": "a block misdirected",
@@ -129,6 +132,8 @@ class ShortageFault(CrashRiskFault):
     async def begin(self, context: FaultContext) -> Resolved:
         """Sets the limits of the selected servers without restarting them."""
         await self.select(context, ("running", "stopped"), DOWN)
+        if self.how not in ONLY_SLOWER:
+            context.take(MAY_EXIT, self.nodes)
         for node in self.nodes:
             self.before[node] = await self.count(context, node)
             await self.limit(context, node, on=True)
@@ -230,6 +235,7 @@ class DamageFault(CrashRiskFault):
         processes = context.cluster.processes
         await self.select(context, ("running", "stopped"), DOWN)
         context.take(DAMAGED, self.nodes)
+        context.take(MAY_EXIT_LATER, self.nodes)
         await on_all(processes.kill, self.nodes, "not killed")
         for node in self.nodes:
             where = await self._damage(context, node)
@@ -293,6 +299,7 @@ class DamageFault(CrashRiskFault):
                 self.repaired.add(node)
         context.claims.of(DAMAGED).take(BEHIND, self.damaged.keys() - self.repaired)
         context.release(DAMAGED)
+        context.release(MAY_EXIT_LATER, {*self.nodes} - (self.damaged.keys() - self.repaired))
         return await self.restart(context, "the disks work again", await self.gone(context))
 
 

@@ -22,7 +22,15 @@ from typing import Literal
 from harness.core.cluster import WipesData
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import NOT_DONE, Proof
-from harness.core.protocols import FaultContext, HasMembership, Resolved, Variant, harness_files
+from harness.core.protocols import (
+    FaultContext,
+    HasMembership,
+    Resolved,
+    StaysUp,
+    Variant,
+    harness_files,
+)
+from harness.core.reference_counts import MAY_EXIT
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     POLL_S,
@@ -117,6 +125,7 @@ class MembersFault(ServerFault):
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
+        _allow_exits(context, self.nodes)
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
         if self.how == "wipe":
             context.claims.of(STALE).take(STALE, nodes)
@@ -220,6 +229,7 @@ class RaceFault(ServerFault):
         if not await wait_to_begin(context, "intact disks", safe, BEGIN_LIMIT_S):
             raise EnvironmentFailure("no majority of the voters would keep its data")
         context.claims.of(NO_VOTE).take(MEMBERS, nodes)
+        _allow_exits(context, nodes)
         self.tasks = [
             asyncio.create_task(self._operate(context, membership, node)) for node in nodes
         ]
@@ -251,6 +261,12 @@ class RaceFault(ServerFault):
         """Stops both operators, and makes all nodes voting members again."""
         await stop(self.tasks)
         return await all_vote(context)
+
+
+def _allow_exits(context: FaultContext, nodes: Collection[str]) -> None:
+    """Many systems end a server that was removed, or that has lost its data."""
+    if not (isinstance(context.target, StaysUp) and context.target.stays_up):
+        context.take(MAY_EXIT, nodes)
 
 
 async def _note_voters(context: FaultContext) -> None:
@@ -286,7 +302,7 @@ async def all_vote(context: FaultContext) -> Proof:
     nodes = context.cluster.nodes
     gone = [node for node in nodes if await state_of(context, node) == "gone"]
     words = f"some nodes do not vote: {state}"
-    return not_back(gone, words) if gone else Proof(False, words, {NOT_DONE: True})
+    return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
 
 
 async def _next_step(context: FaultContext) -> tuple[str, bool]:

@@ -43,6 +43,7 @@ PROMISES = {
     "counter-in-the-end": "The final reads count all acknowledged additions, "
     "and nothing that was not added.",
     "critical-errors": "Each key has one row, each value has its form, and no table is gone.",
+    "crashes": "A server ends only if a fault ends it or gives it a reason to exit.",
     "echo": "Every answer is equal to its request.",
     "leader-completeness": "A committed entry never changes, and every later leader has it.",
     "lease": "Each holder of a lock gets a higher token than the last.",

@@ -192,7 +192,15 @@ STALE_READ, COUNTER_GOING_BACK, MISSED_ELEMENT = _group(
 (NO_PROGRESS_AFTER_THE_HEAL,) = _group(
     Severity.OTHER,
     "did not recover",
-    ("no progress after the heal", "The cluster did not serve after all faults had been undone."),
+    (
+        "no progress after the heal",
+        "The cluster did not serve as before after the faults.",
+    ),
+)
+(SERVER_CRASHED,) = _group(
+    Severity.OTHER,
+    "lost a server",
+    ("server crashed", "A server ended, and no fault had ended it or given it a reason to exit."),
 )
 NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     Severity.OTHER,

@@ -219,6 +219,16 @@ class NeedsMajority(Protocol):
 
 
 @runtime_checkable
+class StaysUp(Protocol):
+    """A target that declares whether its servers exit only if their disk or a resource fails.
+
+    If ``stays_up`` is true, every other exit is a crash, even after the loss of a quorum.
+    """
+
+    stays_up: bool
+
+
+@runtime_checkable
 class ReportsRevision(Protocol):
     """A target whose answers contain a position in the order of its writes.
 

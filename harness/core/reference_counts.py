@@ -17,6 +17,13 @@ NO_NEW_CALLS = "uncalled"
 A fault can stop all calls to a node for some time, so that no old requests are waiting at the node
 when clients call it again.
 """
+MAY_EXIT = "may exit"
+"""The kind for servers that have a reason to exit until the fault ends, such as a full disk.
+
+Their exits are not reported as crashes. The fault need not release them.
+"""
+MAY_EXIT_LATER = "may exit later"
+"""Like :data:`MAY_EXIT`, but the reason outlasts the fault, such as damaged data on the disk."""
 
 
 @dataclass(slots=True)

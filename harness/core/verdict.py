@@ -171,6 +171,11 @@ def plain_result(result: CheckResult) -> CheckResult:
     return CheckResult(**{it.name: getattr(result, it.name) for it in fields(CheckResult)})
 
 
+CRASHES = "crashes"
+"""The name of the check for servers that end although the harness did not end them."""
+UNEXPLAINED_EXITS = "unexplained_exits"
+"""The key in its figures for a clause about exits that may or may not be crashes."""
+
 REPEATED = "repeated"
 """The key in a result's figures for pairs of log positions that contain the same request."""
 

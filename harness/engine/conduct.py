@@ -6,15 +6,15 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
 from harness.core import findings
-from harness.core.cluster import Cluster, HasDisks, Provision, Runtime, Supervised, last_lines
-from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.cluster import Cluster, Provision, Runtime
+from harness.core.errors import EnvironmentFailure
 from harness.core.events import Subscriber
 from harness.core.plan import Plan
 from harness.core.protocols import (
@@ -27,14 +27,17 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.remote import CanBeLost
-from harness.core.simulation import OwnsEventLoop
+from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import first_cause, shielded
 from harness.core.transactions import TXN
-from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict
+from harness.core.verdict import LINEARIZABLE, CheckResult
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
+from harness.engine.exits import Exits
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.process_watch import ProcessWatch
+from harness.engine.recovery import WATCH_PERIOD_S, check_alive, recover
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.settings import ask_settings
@@ -42,9 +45,6 @@ from harness.engine.settings import ask_settings
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
 SAMPLE_PERIOD_S = 0.5
-WATCH_PERIOD_S = 0.1
-RESTART_CHECKS = 50
-"""How many times the engine checks whether a restarted server has exited again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +95,8 @@ class Watch(Protocol):
 class Recording:
     """The results of a run that are not published as events.
 
-    :func:`conduct` sets ``origin_ns``, ``duration_ns`` and ``liveness``. Its caller sets the
-    others.
+    :func:`conduct` sets ``origin_ns``, ``duration_ns``, ``liveness`` and ``crashes``. Its caller
+    sets the others.
 
     Attributes:
         origin_ns: the start of the load on the monotonic clock, or None if there was no load.
@@ -104,6 +104,7 @@ class Recording:
         liveness: whether the cluster served again after all faults.
         error: the exception that ended the run early.
         interrupted: whether the user ended the run.
+        crashes: the result of the check for servers that exit. None if none has exited.
     """
 
     origin_ns: int | None = None
@@ -111,6 +112,14 @@ class Recording:
     liveness: CheckResult | None = None
     error: BaseException | None = None
     interrupted: bool = False
+    crashes: CheckResult | None = None
+
+    @property
+    def results(self) -> list[CheckResult]:
+        """The results of the checks that need the live cluster. The most telling one is first."""
+        found = [it for it in (self.crashes, self.liveness) if it is not None]
+        kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
+        return found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
 
 
 async def conduct(
@@ -159,13 +168,25 @@ async def conduct(
         journal.begin_load(run.workload.model, plan.checkers or run.workload.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
-        sampler = asyncio.create_task(_sample(cluster, target, journal), name="sampler")
+        observers = [asyncio.create_task(_sample(cluster, target, journal), name="sampler")]
+        exits = Exits(injector, exact=run.simulated)
+        processes = None
+        if isinstance(cluster.processes, ReportsExits):
+            cluster.processes.on_exit(exits.add)
+        else:
+            processes = ProcessWatch(cluster, exits)
+            injector.cluster = processes.cluster
+            observers.append(asyncio.create_task(processes.run(), name="processes"))
         try:
             try:
                 await _load(run, cluster, injector, journal, watch)
             finally:
                 journal.abandon("the run ended before the answer")
-            recording.liveness = await _recover(run, cluster, journal, injector)
+            journal.phase("recovery")
+            if processes is not None:
+                await processes.look()
+            limit_s = plan.spec.recovery_timeout_s
+            recording.liveness = await recover(injector, limit_s, exits.expected())
             # Otherwise a node may still be cut off, and lack data that is not lost.
             if all(record.undone for record in injector.records.values()):
                 journal.phase("final reads")
@@ -184,10 +205,15 @@ async def conduct(
                     lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
                     reuse=not run.simulated,
                 ).run()
+            if processes is not None:
+                await processes.look()
         finally:
-            sampler.cancel()
-            with suppress(asyncio.CancelledError):
-                await sampler
+            recording.crashes = exits.result()
+            for observer in observers:
+                observer.cancel()
+            for observer in observers:
+                with suppress(asyncio.CancelledError):
+                    await observer
             recording.duration_ns = journal.now()
             journal.phase("tear-down")
             if not isinstance(target, ExternalContainers):
@@ -245,14 +271,8 @@ async def _fail_if_server_exits(cluster: Cluster) -> None:
         NodeFailure: a server exited. The message contains the end of its log.
     """
     while True:
-        await _check_alive(cluster, "does not start")
+        await check_alive(cluster, "does not start")
         await asyncio.sleep(WATCH_PERIOD_S)
-
-
-def _last_words(cluster: Cluster, node: str) -> str:
-    """A phrase for error messages that quotes the last line of the node's log."""
-    lines = last_lines(cluster, node, 1)
-    return f"its log ends with “{lines[0]}”" if lines else "its log is empty"
 
 
 async def _load(
@@ -323,98 +343,6 @@ async def _sample(cluster: Cluster, target: Target, journal: Journal) -> None:
     while True:
         journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
         await asyncio.sleep(SAMPLE_PERIOD_S)
-
-
-async def _recover(
-    run: PreparedRun, cluster: Cluster, journal: Journal, injector: Injector
-) -> CheckResult:
-    """Waits until the cluster serves again, and returns the result of the liveness check.
-
-    The result is unknown if the cluster does not serve and a fault could not be undone, or if a
-    system such as Kubernetes may be the cause.
-    """
-    journal.phase("recovery")
-    supervised = cluster.processes if isinstance(cluster.processes, Supervised) else None
-    if supervised:
-        await supervised.await_restarts()
-    limit_s = run.plan.spec.recovery_timeout_s
-    began_ns = journal.now()
-    records = injector.records.values()
-    try:
-        await _start_again(cluster, {node for record in records for node in record.not_back})
-        await run.target.await_ready(cluster, limit_s)
-        await _check_alive(cluster, "exited on its own")
-        for record in records:
-            if record.refused:
-                raise NodeFailure(f"after {record.kind} {record.id}, {record.healed.words}")
-    except NodeFailure as failure:
-        kind, words = findings.NO_PROGRESS_AFTER_THE_HEAL, str(failure).splitlines()[0]
-        steps: tuple[str, ...] = ()
-        active = [record.id for record in records if not record.undone]
-        excuse = f"{' '.join(active)} could not be undone" if active else None
-        if supervised and not excuse:
-            excuse = await supervised.disturbance()
-        if excuse:
-            return CheckResult(
-                checker="liveness",
-                verdict=Verdict.UNKNOWN,
-                reason=f"not serving, but {excuse}: {words}",
-            )
-        sentence = f"All faults were undone, but the cluster does not serve as before: {words}"
-        for node in cluster.nodes:
-            if await _exits_again(cluster, node):
-                kind = findings.DOES_NOT_START_AGAIN
-                hit = [f"{it.kind} {it.id}" for it in records if node in it.hit]
-                after = f" after {hit[-1]}" if hit else ""
-                sentence = f"{node} {kind}{after}"
-                steps = (f"{sentence}.", _last_words(cluster, node))
-                break
-        return CheckResult(
-            checker="liveness",
-            verdict=Verdict.INVALID,
-            reason=f"no recovery within {limit_s:.0f} s after all faults were undone: {words}",
-            anomalies=(Anomaly(kind=kind, sentence=sentence, at_ns=journal.now(), steps=steps),),
-        )
-    waited_ms = round((journal.now() - began_ns) / 1e6)
-    return CheckResult(
-        checker="liveness",
-        verdict=Verdict.VALID,
-        reason=f"every node served {waited_ms} ms after the load ended",
-        figures={"recovery_ms": waited_ms},
-    )
-
-
-async def _start_again(cluster: Cluster, nodes: Iterable[str]) -> None:
-    """Restarts servers that are still down after a fault.
-
-    Repairs their disks first. Otherwise data that the fault damaged could keep the servers from
-    starting.
-    """
-    for node in sorted(nodes):
-        if (await cluster.processes.state(node)).state == "gone":
-            if isinstance(cluster, HasDisks):
-                with suppress(EnvironmentFailure):
-                    await cluster.disks.repair(node)
-            await cluster.processes.start(node)
-
-
-async def _exits_again(cluster: Cluster, node: str) -> bool:
-    """Restarts a server if it has exited. Returns whether the restarted server exits, too."""
-    if (await cluster.processes.state(node)).state != "gone":
-        return False
-    await cluster.processes.start(node)
-    for _ in range(RESTART_CHECKS):
-        await asyncio.sleep(WATCH_PERIOD_S)
-        if (await cluster.processes.state(node)).state == "gone":
-            return True
-    return False
-
-
-async def _check_alive(cluster: Cluster, problem: str) -> None:
-    """Raises NodeFailure if a server has exited. The message contains the end of its log."""
-    for node in cluster.nodes:
-        if (await cluster.processes.state(node)).state == "gone":
-            raise NodeFailure(f"{node} {problem}: {_last_words(cluster, node)}")
 
 
 async def _stop(cluster: Cluster) -> None:

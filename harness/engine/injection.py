@@ -66,7 +66,7 @@ class Injector:
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
     _begun: bool = False
-    _claims: ReferenceCounts = field(default_factory=ReferenceCounts)
+    claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
@@ -88,7 +88,7 @@ class Injector:
 
     def is_avoided(self, node: str) -> bool:
         """Whether clients must not call this node for now, because of a fault."""
-        return any(node in nodes for nodes in self._claims.of(NO_NEW_CALLS).by_fault.values())
+        return any(node in nodes for nodes in self.claims.of(NO_NEW_CALLS).by_fault.values())
 
     async def run(
         self, schedule: tuple[FaultStep, ...], spec: RunSpec | None = None, *, adapts: bool = False
@@ -118,16 +118,21 @@ class Injector:
                 self.journal.note(f"No time was left for {late}, because earlier ones took longer.")
             # An overlapping fault may have kept others from being undone. It is over now.
             self._time.end_now()
-            await self.undo_again()
+            await self._undo_again(lambda _: True)
         finally:
             self.done = True
             if self._begun:
                 self.journal.phase("heal")
 
-    async def undo_again(self) -> None:
-        """Tries again to undo the faults where this has failed. They share one time limit."""
-        failed, self._not_undone = self._not_undone, []
-        for fault in failed:
+    async def undo_rest(self) -> None:
+        """Repeats requests that the system refused while servers were down, which now run again."""
+        self._time.disturb()
+        await self._undo_again(lambda record: record.refused and bool(record.not_back))
+
+    async def _undo_again(self, wanted: Callable[[FaultRecord], bool]) -> None:
+        """Tries again to undo faults where this has failed. They share one time limit."""
+        for fault in [it for it in self._not_undone if wanted(self.records[it[1].id])]:
+            self._not_undone = [it for it in self._not_undone if it is not fault]
             await shielded(self._end(*fault))
 
     async def _in_turn(self, step: FaultStep, hold: Hold | None = None) -> None:
@@ -175,7 +180,7 @@ class Injector:
     async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
         context = FaultContext(
-            self.cluster, self.target, step.id, self._claims, traffic, self._time.left_s, self.burst
+            self.cluster, self.target, step.id, self.claims, traffic, self._time.left_s, self.burst
         )
         record = FaultRecord(
             id=step.id,

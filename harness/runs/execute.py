@@ -229,8 +229,7 @@ def _judge(
             done.error, done.interrupted = error, True
         except UsageError as error:  # a check cannot read the operations of its own workload
             done.error = done.error or error
-    if done.liveness is not None:
-        results.append(done.liveness)
+    results += done.results
     return replace(
         record,
         results=tuple(results),

@@ -20,7 +20,15 @@ from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.run import Adequacy, Ending, RunRecord
-from harness.core.verdict import LINEARIZABLE, CheckResult, ExitCode, Verdict, worst, worst_exit
+from harness.core.verdict import (
+    LINEARIZABLE,
+    UNEXPLAINED_EXITS,
+    CheckResult,
+    ExitCode,
+    Verdict,
+    worst,
+    worst_exit,
+)
 from harness.runs.adequacy import adequacy, no_read_answered, nothing_compared, nothing_succeeded
 
 if TYPE_CHECKING:
@@ -123,9 +131,12 @@ def _tested(name: str, found: Adequacy) -> str:
 
 
 def _doubts(results: Sequence[CheckResult]) -> str:
-    """Sentences about what may be a loss, but is not proven to be one."""
+    """Sentences about what may be a loss or a crash, but is not proven to be one."""
     hidden = (it.figures.get(HIDDEN) for it in results)
-    return "".join(f" {hidden_words(it)}." for it in hidden if it and isinstance(it, int))
+    doubts = [hidden_words(it) for it in hidden if it and isinstance(it, int)]
+    exits = (it.figures.get(UNEXPLAINED_EXITS) for it in results)
+    doubts += [f"{it}, which may be by design" for it in exits if it]
+    return "".join(f" {it}." for it in doubts)
 
 
 # -- a recorded history -------------------------------------------------------------------------

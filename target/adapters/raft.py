@@ -81,6 +81,7 @@ class RaftTarget(OperatorRequests):
     functions = FUNCTIONS | {TXN}
     promise = "linearizable reads and writes, and that no acknowledged write is lost"
     needs_majority = True
+    stays_up = True
     gives_positions = True
     trace_file = "trace.jsonl"
     clock_file = "clock.json"

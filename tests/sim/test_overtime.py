@@ -84,3 +84,5 @@ def test_faults_that_cannot_be_undone_share_the_recovery_timeout(
     assert record.duration_ns < 9 * SECOND
     (liveness,) = (it for it in record.results if it.checker == "liveness")
     assert liveness.verdict is Verdict.INVALID
+    assert liveness.figures["not_undone"] == ("M1",)
+    assert "M1" in record.ending.sentence and "were undone" not in liveness.reason

@@ -1,0 +1,151 @@
+"""The check ``crashes``: finds servers that end although the harness did not end them.
+
+A later fault may restart such a server, so the end of the run does not show what happened.
+docs/verdicts.md lists which exits are violations.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from harness.core import findings
+from harness.core.cluster import Supervised
+from harness.core.protocols import StaysUp
+from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
+from harness.core.units import SECOND, show_ms
+from harness.core.values import Value, freeze
+from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
+from harness.engine.injection import Injector
+from harness.engine.last_words import crash_line, is_by_design, lines_since
+
+LATE_EXIT_NS = 5 * SECOND
+"""How long after a fault a real server may still exit because of an error that the fault caused."""
+AFTERMATH_NS = 30 * SECOND
+"""How long after any fault a server may still give up, for example because its lease expired."""
+QUOTED = 8
+LONGEST_LINE = 300
+SHOWN = 10
+
+CRASH, EXPECTED, UNEXPLAINED = "crash", "expected", "unexplained"
+
+
+@dataclass(frozen=True, slots=True)
+class Exit:
+    """The end of a server that the harness did not ask for.
+
+    Attributes:
+        at_ns: when the harness noticed it, since the start of the load.
+        kind: :data:`CRASH` is a violation. :data:`EXPECTED` has a known, harmless reason.
+        message: the line of the log that says most about the reason.
+        lines: the lines of the log around ``message``.
+    """
+
+    node: str
+    at_ns: int
+    kind: str
+    message: str
+    lines: tuple[str, ...]
+
+    def __str__(self) -> str:
+        did = "crashed" if self.kind == CRASH else "exited"
+        said = f"with “{self.message}”" if self.message else "without a message"
+        return f"{self.node} {did} {show_ms(self.at_ns)} into the run {said}"
+
+
+@dataclass(slots=True)
+class Exits:
+    """Collects and judges the exits of one run.
+
+    Attributes:
+        exact: whether exits are reported at once, as in a simulation.
+    """
+
+    injector: Injector
+    exact: bool
+    found: list[Exit] = field(default_factory=list)
+
+    def add(self, node: str, log_offset: int = 0, *, restarted: bool = False) -> None:
+        """Records an exit. The server's output begins at ``log_offset`` in the log of its node.
+
+        ``restarted`` means that something other than the harness has already started a new server.
+        """
+        journal = self.injector.journal
+        lines = lines_since(self.injector.cluster.home(node) / "log.txt", log_offset)
+        crash = crash_line(lines)
+        place = len(lines) - 1 if crash is None else crash
+        message = lines[place].strip()[:LONGEST_LINE] if lines else ""
+        first = max(0, min(len(lines) - QUOTED, place - 1))
+        quoted = tuple(it[:LONGEST_LINE] for it in lines[first : first + QUOTED])
+        kind = self._kind(node, message, crashed=crash is not None, restarted=restarted)
+        found = Exit(node, journal.now(), kind, message, quoted)
+        # A server that cannot start may be restarted hundreds of times.
+        if not self._is_hit(node) and all((it.node, it.kind) != (node, kind) for it in self.found):
+            journal.note(f"{found}.")
+        self.found.append(found)
+
+    def _kind(self, node: str, message: str, *, crashed: bool, restarted: bool) -> str:
+        if self._is_hit(node):
+            return EXPECTED
+        target, processes = self.injector.target, self.injector.cluster.processes
+        if isinstance(target, StaysUp) and target.stays_up:
+            return CRASH
+        disturbed = any(self._is_recent(it, AFTERMATH_NS) for it in self.injector.started)
+        if is_by_design(message):
+            return EXPECTED if disturbed else UNEXPLAINED
+        if crashed:
+            return CRASH
+        # A supervisor also ends servers for its own reasons, such as a failed probe.
+        supervised = restarted or isinstance(processes, Supervised)
+        return UNEXPLAINED if disturbed or supervised else CRASH
+
+    def _is_hit(self, node: str) -> bool:
+        """Whether a fault has given this server a reason to exit."""
+        late_ns = 0 if self.exact else LATE_EXIT_NS
+        claims = self.injector.claims
+        if any(node in it for it in claims.of(MAY_EXIT_LATER).by_fault.values()):
+            return True
+        faults = (it for it, nodes in claims.of(MAY_EXIT).by_fault.items() if node in nodes)
+        return any(self._is_recent(it, late_ns) for it in faults)
+
+    def _is_recent(self, fault: str, within_ns: int) -> bool:
+        # A part of a fault has an id such as U1.2. A fault that is beginning has no record yet.
+        record = self.injector.records.get(fault.partition(".")[0])
+        if record is None or record.ended_ns is None or not record.undone:
+            return True
+        return self.injector.journal.now() <= record.ended_ns + within_ns
+
+    def expected(self) -> set[str]:
+        """The nodes whose latest exit had a harmless reason. An operator would restart them."""
+        latest = {it.node: it.kind for it in self.found}
+        return {node for node, kind in latest.items() if kind == EXPECTED}
+
+    def result(self) -> CheckResult | None:
+        """The result of the check. None if no server has exited."""
+        if not self.found:
+            return None
+        kinds = Counter(it.kind for it in self.found)
+        listed = [{"node": it.node, "at_ns": it.at_ns, "kind": it.kind} for it in self.found]
+        figures: dict[str, Value] = {"violations": kinds[CRASH], "exits": freeze(listed)}
+        doubts = [str(it) for it in self.found if it.kind == UNEXPLAINED]
+        if doubts:
+            figures[UNEXPLAINED_EXITS] = doubts[0] + _more(len(doubts))
+        crashes = [it for it in self.found if it.kind == CRASH]
+        if crashes:
+            reason = f"{crashes[0]}{_more(len(crashes))}"
+            anomalies = tuple(map(_anomaly, crashes[:SHOWN]))
+            return CheckResult(CRASHES, Verdict.INVALID, reason, anomalies, figures)
+        reason = f"exits because of a fault: {kinds[EXPECTED]}; no crash"
+        if doubts:
+            reason = f"no crash is proven, but {figures[UNEXPLAINED_EXITS]}"
+        return CheckResult(CRASHES, Verdict.VALID, reason, figures=figures)
+
+
+def _more(count: int) -> str:
+    return f" (and {count - 1} more)" if count > 1 else ""
+
+
+def _anomaly(crash: Exit) -> Anomaly:
+    sentence = f"{crash}."
+    log = [f"Log of {crash.node}: {line.strip()}" for line in crash.lines]
+    return Anomaly(findings.SERVER_CRASHED, sentence, at_ns=crash.at_ns, steps=(sentence, *log))

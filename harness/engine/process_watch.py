@@ -1,0 +1,125 @@
+"""Notices when a real server ends although the harness did not end it.
+
+Faults get a view of the cluster that passes every call on. The view tells the watch which servers
+should run. It also looks at a server just before each start or kill, because that would hide an
+earlier exit.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, TypeVar, cast
+
+from harness.core.cluster import Cluster, ProcessState
+from harness.core.errors import HarnessError
+from harness.engine.exits import Exits
+from harness.engine.last_words import log_size
+
+T = TypeVar("T")
+
+POLL_S = 0.25
+SETTLED_S = 3.0
+"""How long a process id must stay the same before a new one counts as a restart.
+
+A script that starts a server may end soon after its own start.
+"""
+FRESH_S = 0.02
+"""A state that is younger than this is not read again, so that faults hit without delay."""
+
+ENDS = ("kill", "stop", "power_off")
+STARTS = ("start", "change_version")
+
+
+@dataclass(slots=True)
+class _Life:
+    """A server that should be running."""
+
+    log_offset: int
+    pid: int | None = None
+    pid_since_s: float = 0.0
+    seen_s: float = 0.0
+
+
+class ProcessWatch:
+    """Reports exits to ``exits``. Faults must use the attribute ``cluster``."""
+
+    def __init__(self, cluster: Cluster, exits: Exits) -> None:
+        self._real, self._exits = cluster, exits
+        self._lives = {node: _Life(0) for node in cluster.nodes}
+        self._orders = dict.fromkeys(cluster.nodes, 0)
+        """Node → how many starts and kills the harness has begun."""
+        processes = cluster.processes
+        own: dict[str, object] = {"state": self._state}
+        for name in (*ENDS, *STARTS):
+            if hasattr(processes, name):
+                own[name] = partial(self._order, name)
+        self.cluster = _view(cluster, processes=_view(processes, **own))
+
+    async def run(self) -> None:
+        """Looks at the servers again and again, until it is cancelled."""
+        while True:
+            await self.look()
+            await asyncio.sleep(POLL_S)
+
+    async def look(self) -> None:
+        """Looks at every server that should be running."""
+        for node in list(self._lives):
+            await self._look_at(node)
+
+    async def _look_at(self, node: str) -> None:
+        # Faults and the recovery report a node that cannot be reached.
+        with suppress(HarnessError, OSError, TimeoutError):
+            await self._state(node)
+
+    async def _state(self, node: str) -> ProcessState:
+        life = self._lives.get(node)
+        state = await self._real.processes.state(node)
+        if life is None or self._lives.get(node) is not life:
+            return state  # The harness has ended the server, perhaps during this call.
+        now_s = life.seen_s = asyncio.get_running_loop().time()
+        if state.state == "gone":
+            del self._lives[node]
+            self._exits.add(node, life.log_offset)
+        elif state.pid != life.pid:
+            if life.pid and state.pid and now_s - life.pid_since_s > SETTLED_S:
+                self._exits.add(node, life.log_offset, restarted=True)
+                life.log_offset = self._log_size(node)
+            life.pid, life.pid_since_s = state.pid, now_s
+        return state
+
+    async def _order(self, name: str, node: str, *arguments: Any, **named: Any) -> Any:
+        """Starts or ends a server with the method ``name`` of the real cluster."""
+        life = self._lives.get(node)
+        if life and (name in STARTS or asyncio.get_running_loop().time() - life.seen_s > FRESH_S):
+            await self._look_at(node)
+        self._orders[node] += 1
+        number, offset = self._orders[node], self._log_size(node)
+        life = self._lives.pop(node, None)
+        act: Callable[..., Awaitable[object]] = getattr(self._real.processes, name)
+        result = await act(node, *arguments, **named)
+        # Another fault may have killed the server meanwhile.
+        if name in STARTS and self._orders[node] == number:
+            self._lives[node] = _Life(life.log_offset if life and name == "start" else offset)
+        return result
+
+    def _log_size(self, node: str) -> int:
+        return log_size(self._real.home(node) / "log.txt")
+
+
+def _view(real: T, **own: object) -> T:
+    """An object with the attributes of ``real``, some of which ``own`` replaces.
+
+    Its class has every attribute, because ``isinstance`` with a protocol ignores ``__getattr__``.
+    """
+
+    def attribute(name: str) -> object:
+        if name in own:
+            return property(lambda _: own[name])
+        return property(lambda _: getattr(real, name))
+
+    names = (it for it in dir(real) if not it.startswith("__") and hasattr(real, it))
+    return cast(T, type(type(real).__name__, (), {it: attribute(it) for it in names})())

@@ -1,0 +1,130 @@
+"""The check ``liveness``: the cluster must serve again after the faults."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+
+from harness.core import findings
+from harness.core.cluster import Cluster, HasDisks, Supervised, last_lines
+from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.faults import FaultRecord
+from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.engine.injection import Injector
+
+WATCH_PERIOD_S = 0.1
+RESTART_CHECKS = 50
+"""How many times the engine checks whether a restarted server has exited again."""
+DIAGNOSIS_S = 3.0
+"""How long the engine still waits for a cluster that has refused to let a fault be undone."""
+
+
+async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -> CheckResult:
+    """Waits until the cluster serves again, and returns the result of the liveness check.
+
+    ``exited`` has the nodes whose server had a good reason to exit. They are restarted first.
+
+    The result is unknown if the cluster does not serve and the harness failed to undo a fault, or
+    if a system such as Kubernetes may be the cause.
+    """
+    cluster, journal, records = injector.cluster, injector.journal, injector.records.values()
+    supervised = cluster.processes if isinstance(cluster.processes, Supervised) else None
+    if supervised:
+        await supervised.await_restarts()
+    began_ns = journal.now()
+    try:
+        await _start_again(cluster, {*exited, *(node for it in records for node in it.not_back)})
+        await injector.undo_rest()
+        # A system that still refuses has already had the time limit for its recovery.
+        wait_s = min(limit_s, DIAGNOSIS_S) if any(it.refused for it in records) else limit_s
+        await injector.target.await_ready(cluster, wait_s)
+        await check_alive(cluster, "exited on its own")
+        for record in records:
+            if record.refused:
+                raise NodeFailure(f"after {record.kind} {record.id}, {record.healed.words}")
+    except NodeFailure as failure:
+        words = str(failure).splitlines()[0]
+        active = [record.id for record in records if not record.undone]
+        excuse = f"{' '.join(active)} could not be undone" if active else None
+        if supervised and not excuse:
+            excuse = await supervised.disturbance()
+        if excuse:
+            return CheckResult("liveness", Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
+        return await _no_recovery(injector, limit_s, words)
+    waited_ms = round((journal.now() - began_ns) / 1e6)
+    return CheckResult(
+        checker="liveness",
+        verdict=Verdict.VALID,
+        reason=f"every node served {waited_ms} ms after the load ended",
+        figures={"recovery_ms": waited_ms},
+    )
+
+
+async def _no_recovery(injector: Injector, limit_s: float, words: str) -> CheckResult:
+    """The violation, for a cluster that does not serve although the harness has done its part."""
+    cluster, records = injector.cluster, injector.records.values()
+    kind, steps = findings.NO_PROGRESS_AFTER_THE_HEAL, tuple[str, ...]()
+    sentence = f"All faults were undone, but the cluster does not serve as before: {words}"
+    reason = f"no recovery within {limit_s:.0f} s after all faults were undone: {words}"
+    left = [it for it in records if not it.healed.holds]
+    if left:
+        sentence = f"The system did not let the harness undo {_unfinished(left)}"
+        sentence += "" if words.endswith(left[0].healed.words) else f"; {words}"
+        reason = f"no recovery within {limit_s:.0f} s from {_unfinished(left)}"
+    for node in cluster.nodes:
+        if await _exits_again(cluster, node):
+            kind = findings.DOES_NOT_START_AGAIN
+            hit = [f"{it.kind} {it.id}" for it in records if node in it.hit]
+            after = f" after {hit[-1]}" if hit else ""
+            sentence = f"{node} {kind}{after}"
+            steps = (f"{sentence}.", _last_words(cluster, node))
+            break
+    anomaly = Anomaly(kind=kind, sentence=sentence, at_ns=injector.journal.now(), steps=steps)
+    figures = {"not_undone": tuple(it.id for it in left)}
+    return CheckResult("liveness", Verdict.INVALID, reason, (anomaly,), figures)
+
+
+def _unfinished(faults: list[FaultRecord]) -> str:
+    first, *others = faults
+    more = f" and {' '.join(it.id for it in others)}" if others else ""
+    return f"{first.kind} {first.id} ({first.healed.words}){more}"
+
+
+async def _start_again(cluster: Cluster, nodes: Iterable[str]) -> None:
+    """Restarts servers that are still down after a fault.
+
+    Repairs their disks first. Otherwise data that the fault damaged could keep the servers from
+    starting.
+    """
+    for node in sorted(nodes):
+        if (await cluster.processes.state(node)).state == "gone":
+            if isinstance(cluster, HasDisks):
+                with suppress(EnvironmentFailure):
+                    await cluster.disks.repair(node)
+            await cluster.processes.start(node)
+
+
+async def _exits_again(cluster: Cluster, node: str) -> bool:
+    """Restarts a server if it has exited. Returns whether the restarted server exits, too."""
+    if (await cluster.processes.state(node)).state != "gone":
+        return False
+    await cluster.processes.start(node)
+    for _ in range(RESTART_CHECKS):
+        await asyncio.sleep(WATCH_PERIOD_S)
+        if (await cluster.processes.state(node)).state == "gone":
+            return True
+    return False
+
+
+async def check_alive(cluster: Cluster, problem: str) -> None:
+    """Raises NodeFailure if a server has exited. The message contains the end of its log."""
+    for node in cluster.nodes:
+        if (await cluster.processes.state(node)).state == "gone":
+            raise NodeFailure(f"{node} {problem}: {_last_words(cluster, node)}")
+
+
+def _last_words(cluster: Cluster, node: str) -> str:
+    """A phrase for error messages that quotes the last line of the node's log."""
+    lines = last_lines(cluster, node, 1)
+    return f"its log ends with “{lines[0]}”" if lines else "its log is empty"
