@@ -1,4 +1,4 @@
-"""Availability: a cluster with a healthy majority must answer writes.
+"""Availability: a cluster with a healthy majority of its voters must answer writes.
 
 A cluster that never answers makes no mistake, but is useless. No other check would report it.
 """
@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
+from harness.checker.checks.healthy_majority import Window, windows
 from harness.checker.checks.results import counted, result_of
 from harness.core import findings
 from harness.core.columns import between, of_form
-from harness.core.faults import FaultRecord
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.reachability import reachable
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -33,21 +31,6 @@ LEAST_NS = 2 * SECOND
 
 LEAST_CALLS = 3
 """A period without answers is a violation only if at least this many writes were sent in it."""
-
-STOPS = frozenset({"kill", "pause", "power", "restart", "steady"})
-"""Faults that stop only the nodes that they name. All other nodes stay healthy."""
-
-
-@dataclass(frozen=True, slots=True)
-class Window:
-    """A period in which no fault began or ended. ``healthy`` is a connected majority of the nodes.
-
-    Times are in nanoseconds since the start of the load.
-    """
-
-    since: int
-    until: int
-    healthy: frozenset[str]
 
 
 class AvailabilityCheck:
@@ -131,48 +114,3 @@ def _silences(writes: Sequence[Operation], window: Window) -> Iterator[tuple[int
         if it.end is not None and (it.outcome is Outcome.OK or it.error == MISMATCH)
     )
     return itertools.pairwise([window.since, *answers, window.until])
-
-
-def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) -> Iterator[Window]:
-    """Splits a run at each start and end of a fault. Returns the parts with a healthy majority.
-
-    Returns nothing if the membership changed during the run, because the majority is unknown then.
-    """
-    if any(fault.kind == "membership" for fault in faults):
-        return
-    edges = {0, until_ns}
-    for fault in faults:
-        edges |= {at for at in (fault.began_ns or fault.asked_ns, fault.ended_ns) if at is not None}
-    ordered = sorted(edge for edge in edges if 0 <= edge <= until_ns)
-    for since, until in itertools.pairwise(ordered):
-        active = [it for it in faults if (it.began_ns or it.asked_ns) < until]
-        active = [it for it in active if it.ended_ns is None or it.ended_ns > since]
-        healthy = _healthy(active, nodes)
-        if 2 * len(healthy) > len(nodes):
-            yield Window(since, until, healthy)
-
-
-def _healthy(faults: Sequence[FaultRecord], nodes: Sequence[str]) -> frozenset[str]:
-    """The largest connected group of nodes that no fault affects.
-
-    Empty if it is unknown which nodes a fault affects, or if no majority has direct links between
-    all its nodes. Then the only node that reaches a majority may have too old a log to be elected.
-    """
-    affected: set[str] = set()
-    partitions: list[FaultRecord] = []
-    for fault in faults:
-        if fault.kind in STOPS and isinstance(fault.resolved.get("nodes"), tuple):
-            affected.update(fault.hit)
-        elif fault.kind == "partition" and "drops" in fault.resolved:
-            partitions.append(fault)
-        else:
-            return frozenset()
-    free = [node for node in nodes if node not in affected]
-
-    def is_linked(group: Sequence[str]) -> bool:
-        pairs = itertools.combinations(group, 2)
-        return all(len(reachable(partitions, pair, pair[0])) == 2 for pair in pairs)
-
-    if not any(map(is_linked, itertools.combinations(free, len(nodes) // 2 + 1))):
-        return frozenset()
-    return max((reachable(partitions, free, node) for node in free), key=len, default=frozenset())

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.checks.availability import AvailabilityCheck
-from harness.core.faults import FaultRecord, Proof
+from harness.core.faults import TOO_LATE, FaultRecord, Proof
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.plan import node_names
 from harness.core.protocols import Evidence, Limits
@@ -114,3 +114,76 @@ def test_a_majority_needs_direct_links(drops: dict[str, list[str]], *, wrong: bo
     partition = fault("partition", drops=freeze(drops))
     evidence = Evidence(writes(GAP), node_names(5), faults=(partition,))
     assert (AvailabilityCheck().check(evidence, Limits()).verdict is Verdict.INVALID) == wrong
+
+
+def during(since_s: float, until_s: float, kind: str, **resolved: Value) -> FaultRecord:
+    since, until = round(since_s * SECOND), round(until_s * SECOND)
+    return FaultRecord("F1", kind, since, since, until, "", resolved, PROOF, PROOF, None, until)
+
+
+def is_violation(nodes: int, *faults: FaultRecord) -> bool:
+    evidence = Evidence(writes(GAP), node_names(nodes), faults=faults)
+    return AvailabilityCheck().check(evidence, Limits()).verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize(
+    ("kind", "resolved", "wrong"),
+    [
+        ("pause", {"nodes": ("n1",)}, True),
+        ("partition", {"drops": freeze({"n1": ["n2", "n3"]})}, True),
+        ("pause", {"nodes": ("n3",)}, False),
+    ],
+)
+def test_periods_with_the_same_majority_are_joined(
+    kind: str, resolved: dict[str, Value], wrong: bool
+) -> None:
+    """Each fault covers only 2.5 s of the gap."""
+    kill = during(2, 6.5, "kill", nodes=("n1",))
+    assert is_violation(3, kill, during(6.5, 12, kind, **resolved)) is wrong
+
+
+def test_periods_are_not_joined_across_a_loss_of_the_majority_or_a_new_cut() -> None:
+    assert not is_violation(3, during(6.4, 6.6, "kill", nodes=NODES))
+    first = during(2, 6.5, "partition", drops=freeze({"n1": ["n3"]}))
+    assert not is_violation(3, first, during(6.5, 12, "partition", drops=freeze({"n1": ["n2"]})))
+
+
+@pytest.mark.parametrize(
+    ("nodes", "how", "changed", "killed", "wrong"),
+    [
+        (3, "remove", ("n1",), (), True),
+        (3, "remove", ("n1",), ("n3",), False),
+        (3, "remove", ("n2",), (), False),
+        (5, "remove", ("n4", "n5"), ("n1",), True),
+        (5, "learner", ("n4", "n5"), ("n1",), True),
+        (5, "remove", ("n4", "n5"), ("n1", "n3"), False),
+        (5, "race", ("n4", "n5"), (), True),
+        (5, "race", ("n4", "n5"), ("n1",), False),
+        (4, "replace", ("n4",), ("n1",), True),
+        (4, "wipe", ("n4",), ("n1",), False),
+    ],
+)
+def test_the_majority_is_one_of_the_voters_of_that_time(
+    nodes: int, how: str, changed: tuple[str, ...], killed: tuple[str, ...], wrong: bool
+) -> None:
+    kills = [during(2, 12, "kill", nodes=killed)] if killed else []
+    assert is_violation(nodes, during(1, 13, "membership", how=how, nodes=changed), *kills) is wrong
+
+
+def test_nodes_may_vote_before_their_removal_is_confirmed_and_while_they_are_added() -> None:
+    kill = during(2, 12, "kill", nodes=("n1",))
+    removal = during(1, 13, "membership", how="remove", nodes=("n4",))
+    assert not is_violation(4, kill, replace(removal, began_ns=10 * SECOND))
+    assert not is_violation(4, kill, replace(removal, healing_ns=3 * SECOND))
+
+
+def test_a_fault_that_was_not_undone_never_ends() -> None:
+    kill = during(1, 2, "kill", nodes=("n1", "n3"))
+    assert is_violation(3, kill)
+    assert not is_violation(3, replace(kill, healed=Proof(False, "")))
+
+
+def test_a_fault_that_only_waited_for_a_leader_is_no_excuse() -> None:
+    waited = replace(during(2, 12, "kill"), began_ns=None, bit=TOO_LATE)
+    assert is_violation(3, waited)
+    assert not is_violation(3, replace(waited, kind="membership"))
