@@ -181,7 +181,7 @@ def build(run: RunRecord | Report) -> Report:
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     # After a check with a weaker promise, the run may have no violation to explain.
-    curve = Curve.of(run.explanation, run, anomaly.kind) if run.explanation and anomaly else None
+    curve = Curve.of(run.explanation, run, anomaly) if run.explanation and anomaly else None
     return Report(
         record=run,
         headline=shorten(run.ending.sentence),
@@ -308,10 +308,8 @@ def _left_out(record: RunRecord) -> list[str]:
     return [f"There was no time for {number}. Raise --time-limit."]
 
 
-def _unclear_cause(record: RunRecord, commands: tuple[Command, ...]) -> list[str]:
-    """Says that no cause was found, unless the explanation of the run names a trigger."""
-    if record.explanation and any(jump.events for jump in record.explanation.jumps):
-        return []
+def _unclear_cause(commands: tuple[Command, ...]) -> list[str]:
+    """Says that no cause was found, and names the next step unless it only repeats the run."""
     helpful = (it for it in commands if it.is_next and it is not commands[0])
     return ["The cause is not clear.", *(f"“{it.label}” can narrow it down." for it in helpful)]
 
@@ -338,7 +336,7 @@ def _notes(
             if record.noticed is not None:
                 notes.append(noticed_words(record.noticed))
             if anomaly and not found_causes and plan and (single or record.faults):
-                notes += _unclear_cause(record, commands)
+                notes += _unclear_cause(commands)
             if plan and plan.promise:
                 notes.append(clean(f"{plan.spec.target} promises {plan.promise}."))
             notes += unread

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
+from math import inf
 
-from harness.core.explanation import Estimate, Explanation, Jump
+from harness.core.explanation import NARROW_NS, Estimate, Explanation, Jump
 from harness.core.findings import finding
 from harness.core.run import RunRecord
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.units import SECOND
+from harness.core.verdict import Anomaly
 from harness.reports.words import clean, count, instant, shorten
 
 MOST_LABELS = 3
@@ -25,10 +27,10 @@ class Rise:
     """A jump of the probability as the report shows it. Times are in run nanoseconds.
 
     Attributes:
-        trigger: the time of the likeliest trigger. Without one, the end of the jump.
-        label: a short text, with the likeliest trigger.
+        trigger: the time of the most notable event. Without one, the end of the jump.
+        label: a short text, with this event.
         sentence: when the probability rose, and by how much.
-        events: a line for each event in the period, the likeliest trigger first.
+        events: a line for each event in the period, the most notable first.
     """
 
     name: str
@@ -61,10 +63,10 @@ class Curve:
     rows: tuple[tuple[str, ...], ...]
 
     @classmethod
-    def of(cls, explanation: Explanation, record: RunRecord, headline_kind: str) -> Curve:
+    def of(cls, explanation: Explanation, record: RunRecord, headline: Anomaly) -> Curve:
         """Prepares an explanation for all views.
 
-        ``headline_kind`` is the kind of the violation in the headline, which may be another one.
+        ``headline`` is the violation in the headline, which may be of another kind.
         """
         points = sorted((it for it in explanation.estimates if it.runs), key=lambda it: it.at_ns)
         jumps = [it for it in explanation.jumps if it.before.runs and it.after.runs]
@@ -86,9 +88,11 @@ class Curve:
             for it in points
         )
         kind, sentence = shorten(str(finding(explanation.kind))), explanation.sentence
-        if explanation.kind != headline_kind:
+        if explanation.kind != headline.kind:
             sentence += f" This was measured for another violation of the run: {kind}."
-        held = (_held(one, other, starts) for one, other in pairwise(points))
+        held = [_held(one, other.at_ns, starts) for one, other in pairwise(points)]
+        if is_real and points:
+            held.append(_held(points[-1], inf, [*starts, headline.at_ns or 0]))
         return cls(
             title=f"Probability of the violation ({kind})",
             sentence=shorten(sentence, LONGEST),
@@ -118,18 +122,18 @@ def percent(share: float) -> str:
     return f"{min(max(share, 0.01), 0.99) if 0 < share < 1 else share:.0%}"
 
 
-def _held(point: Estimate, following: Estimate, starts: Sequence[int]) -> Estimate:
-    """Moves an estimate to the first of ``starts`` before the following one, if there is one."""
-    between = (it for it in starts if point.at_ns <= it < following.at_ns)
+def _held(point: Estimate, until_ns: float, starts: Sequence[int]) -> Estimate:
+    """Moves an estimate forward to the next of ``starts``, if that is before ``until_ns``."""
+    between = (it for it in starts if point.at_ns <= it < until_ns)
     return replace(point, at_ns=min(between, default=point.at_ns))
 
 
 def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
-    start, end = _held(jump.before, jump.after, starts).at_ns, jump.after.at_ns
+    start, end = _held(jump.before, jump.after.at_ns, starts).at_ns, jump.after.at_ns
     before, after = percent(jump.before.probability), percent(jump.after.probability)
     at_ns = min(max(jump.events[0].at_ns, start), end) if jump.events else end
-    when = f"Between {instant(start)} and {instant(end)}"
-    when = f"At {instant(at_ns)}" if end - start <= MILLISECOND else when
+    is_narrow = end - start <= NARROW_NS
+    when = f"At {instant(at_ns)}" if is_narrow else f"Between {instant(start)} and {instant(end)}"
     # A measurement is never certain, and rounding must not raise the confidence.
     sure = min(int(1000 * jump.confidence + 1e-9), 999) / 10
     sentence = f"{when}, the probability rose from {before} to {after} (confidence {sure:g}%)."
@@ -138,7 +142,10 @@ def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
     events = [f"{instant(it.at_ns)}: {shorten(it.words)}" for it in jump.events[:MOST_EVENTS]]
     if len(jump.events) > MOST_EVENTS:
         events.append(f"and {count(len(jump.events) - MOST_EVENTS)} more")
-    trigger = f": {shorten(jump.events[0].words)}" if jump.events else ""
+    if is_narrow and len(events) > 1:
+        events[0] += " (the likeliest trigger)"
+    colon = ": " if is_narrow else ". In this period, "
+    trigger = f"{colon}{shorten(jump.events[0].words)}" if jump.events else ""
     label = clean(f"{name}, {before} → {after}{trigger}")
     return Rise(name, start, end, at_ns, label, sentence, tuple(events))
 

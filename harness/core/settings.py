@@ -79,7 +79,7 @@ class Settings:
     @classmethod
     def of_exception(cls, error: BaseException) -> Settings:
         """The result of a ``settings()`` that raised an exception."""
-        words = f"settings() raised {type(error).__name__}: {_text(error)}".rstrip(":. ")
+        words = f"settings() raised {type(error).__name__}: {_text(error, empty='')}".rstrip(":. ")
         return cls(error=_cut(f"{words}.", LONGEST_VALUE))
 
     def __or__(self, other: Settings) -> Settings:
@@ -135,7 +135,7 @@ def _value(name: object, value: object, depth: int = 0) -> str:
     return f"({words})" if depth or not words else words
 
 
-def _text(value: object) -> str:
+def _text(value: object, empty: str = '""') -> str:
     """A value as one line without secrets."""
     try:
         text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
@@ -145,7 +145,7 @@ def _text(value: object) -> str:
         return f"({len(text):,} characters)"
     for pattern in _SECRETS_IN_TEXT:
         text = pattern.sub(rf"\1{HIDDEN}", text)
-    return " ".join(text.split())
+    return " ".join(text.split()) or empty
 
 
 def _cut(text: str, longest: int) -> str:

@@ -66,7 +66,10 @@ class Store:
             "retries": "none",
         }
         with suppress(redis.ResponseError):  # A server may forbid these commands.
-            found["server"] = f"Redis {self.redis.info('server')['redis_version']}"
+            about = self.redis.info("server")
+            # Valkey also reports the version of Redis that it is compatible with.
+            server = "Valkey" if "valkey_version" in about else "Redis"
+            found["server"] = f"{server} {about[f'{server.lower()}_version']}"
             for name in ("appendonly", "appendfsync", "min-replicas-to-write"):
                 found |= self.redis.config_get(name)
         return {**found, "driver": f"redis-py {redis.__version__}"}

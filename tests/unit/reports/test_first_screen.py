@@ -133,7 +133,7 @@ def test_only_the_largest_jumps_have_labels():
     assert explanation is not None
     moments = [explanations.estimate(at, 1) for at in (5, 1, 4, 2, 3)]
     jumps = tuple(replace(explanation.jumps[0], after=it, events=()) for it in moments)
-    curve = Curve.of(replace(explanation, jumps=jumps), records.stale_read(), explanations.KIND)
+    curve = Curve.of(replace(explanation, jumps=jumps), records.stale_read(), records.STALE)
     assert [it.end for it in curve.labelled] == sorted(it.at_ns for it in moments[:MOST_LABELS])
 
 
@@ -143,6 +143,17 @@ def test_on_real_nodes_the_probability_changes_only_when_a_fault_begins():
     fault_ns = records.FAULTS[1].asked_ns
     assert [it.violations for it in curve.outline if it.at_ns == fault_ns] == [0]
     assert [it.start for it in curve.rises] == [fault_ns] and len(curve.rows) == 3
+    assert (curve.outline[-1].at_ns, curve.outline[-1].violations) == (records.STALE.at_ns, 5)
+
+
+def test_a_wide_jump_names_no_trigger():
+    explanation = explanations.simulated().explanation
+    assert explanation is not None
+    narrow = explanation.jumps[0]
+    wide = replace(narrow, before=explanations.estimate(22200, 17))
+    curve = build(explanations.explained(replace(explanation, jumps=(narrow, wide)))).curve
+    assert curve is not None
+    assert ["trigger" in it.events[0] for it in curve.rises] == [True, False]
 
 
 def test_the_verdict_says_if_another_violation_was_explained():
