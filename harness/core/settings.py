@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Protocol, runtime_checkable
@@ -19,7 +19,7 @@ LIMIT_S = 5.0
 """How long the harness waits for the settings of a target, and for those of its client."""
 
 MOST = 16
-"""The maximum number of settings in one answer, and of the items in one value."""
+"""The maximum number of settings in one answer."""
 LONGEST_NAME, LONGEST_VALUE = 40, 160
 _LONGEST_SEARCHED = 2000
 """A longer text is left out, because the search for passwords in it would take too long."""
@@ -34,16 +34,13 @@ _SECRET = (
     r"|(?:api|access|account|auth|private|shared)[\W_]?key"
     r"|(?:pass|auth|(?<![a-z])pw)(?![a-z])"
 )
-_SECRET_NAME = re.compile(rf"{_SECRET}|^key$", re.IGNORECASE)
+_SECRET_NAME = rf"(?i){_SECRET}|^key$"
 _SECRETS_IN_TEXT = (
     # People often do not encode special characters in a password, so it ends at the last @.
-    re.compile(r"(://).*(?=@)", re.DOTALL),
-    re.compile(r"((?<!\S)[\w.-]+:)(?!//)\S+(?=@)"),
-    re.compile(
-        rf"""((?:{_SECRET})[\w-]*["']?\s*[=:]\s*|--[\w-]*(?:{_SECRET})[\w-]*\s+|\bbearer\s+)"""
-        r"""(?:b?"[^"]*"|b?'[^']*'|[(\[].*|(?:bearer\s+|basic\s+)?[^\s&]+)""",
-        re.IGNORECASE,
-    ),
+    r"(?s)(://).*(?=@)",
+    r"((?<!\S)[\w.-]+:)(?!//)\S+(?=@)",
+    rf"""(?i)((?:{_SECRET})[\w-]*["']?\s*[=:]\s*|(?<!\S)--[\w-]*(?:{_SECRET})\w*\s+|bearer\s+)"""
+    r"""(?:b?"[^"]*"|b?'[^']*'|[(\[].*|(?:bearer\s+|basic\s+)?[^\s&]+)""",
 )
 """The first group of each pattern is the text before the secret."""
 
@@ -117,21 +114,23 @@ def has_settings(owner: object) -> bool:
 def _value(name: object, value: object, depth: int = 0) -> str:
     if value is None or isinstance(value, bool):
         return str(value).lower()
-    if _SECRET_NAME.search(_text(name)):
+    if re.search(_SECRET_NAME, _text(name)):
         return HIDDEN
     if not isinstance(value, Mapping | list | tuple | set | frozenset):
         return _text(value)
     if depth == _DEEPEST:
         return "…"
+    items: Iterable[str] = (_value("", it, depth + 1) for it in value)
     if isinstance(value, Mapping):
-        pairs = islice(value.items(), MOST)
-        items = [f"{_text(key)}={_value(key, it, depth + 1)}" for key, it in pairs]
+        items = (f"{_text(key)}={_value(key, it, depth + 1)}" for key, it in value.items())
     elif isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str):
         # This may be a name and its value, as in a list of headers.
         items = [_text(value[0]), _value(value[0], value[1], depth + 1)]
-    else:
-        items = [_value("", it, depth + 1) for it in islice(value, MOST)]
-    words = ", ".join([*items, *["…"] * (len(value) > MOST)])
+    words = ""
+    for item in items:
+        words += f", {item}" if words else item
+        if len(words) > LONGEST_VALUE:  # The caller cuts the text here.
+            break
     return f"({words})" if depth or not words else words
 
 
@@ -144,7 +143,7 @@ def _text(value: object, empty: str = '""') -> str:
     if len(text) > _LONGEST_SEARCHED:
         return f"({len(text):,} characters)"
     for pattern in _SECRETS_IN_TEXT:
-        text = pattern.sub(rf"\1{HIDDEN}", text)
+        text = re.sub(pattern, rf"\1{HIDDEN}", text)
     return " ".join(text.split()) or empty
 
 
