@@ -84,9 +84,12 @@ def explain_command(
         say("No run had a result, so nothing was stored.")
         code = ExitCode.UNKNOWN
     else:
-        report = store(record, explanation)
-        for line in ("", *_lines(explanation), "", f"report  {path_words(report)}"):
+        for line in ("", *_lines(explanation), ""):
             say(line)
+        if not explanation.complete and record.explanation and record.explanation.complete:
+            say("The report keeps the complete result of an earlier search.")
+        else:
+            say(f"report  {path_words(store(record, explanation))}")
     code = ExitCode.INTERRUPTED if inquiry.interrupted else code
     if as_json:
         data = asdict(explanation) if explanation else {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+from collections.abc import Generator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -24,7 +25,7 @@ from harness.runs.explain import continuations, inquiry
 from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.inquiry import Inquiry
 from harness.runs.prepare import plan_of, prepare, prepare_again
-from harness.runs.shrink import Signature
+from harness.runs.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
 
@@ -157,6 +158,23 @@ def test_what_cannot_be_explained_gets_one_line(failing: Path, tmp_path: Path) -
         done = harness("explain", *map(str, arguments), cwd=tmp_path)
         assert (done.returncode, done.stdout, done.stderr.count("\n")) == (ExitCode.USAGE, "", 1)
     assert not [*tmp_path.rglob("explanation.json")]
+
+
+def test_a_partial_result_does_not_replace_a_complete_one(
+    failing: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def sample(_self: object, at_ns: int, numbers: range) -> Generator[bool | None]:
+        if not at_ns:
+            raise SearchEnded
+        yield from (True for _ in numbers)
+
+    monkeypatch.setattr(Continuations, "__call__", sample)
+    assert not last_json(harness("explain", "run", "--json", cwd=tmp_path))["complete"]
+    record = load_run(failing)
+    assert record.explanation is not None and not record.explanation.complete
+    inquiry.store(record, replace(record.explanation, complete=True))
+    assert harness("explain", "run", cwd=tmp_path).returncode == 0
+    assert load_run(failing).explanation == replace(record.explanation, complete=True)
 
 
 def test_without_time_nothing_is_stored(failing: Path, tmp_path: Path) -> None:

@@ -63,6 +63,15 @@ def test_a_slow_rise_is_one_wide_jump() -> None:
     assert (jump.before.at_ns, jump.after.at_ns) == (0, 3)
 
 
+def test_a_jump_is_not_wide_because_moments_within_it_ended_early() -> None:
+    def sample(at_ns: int, numbers: range) -> Generator[bool | None]:
+        yield from (number % 6 < (0, 0, 0, 0, 0, 1, 4, 4, 4)[at_ns] for number in numbers)
+
+    search = Search(sample, range(9), 8, 9, 15)
+    search.run()
+    assert jumps(search.estimates())[0].before.at_ns == 4
+
+
 def test_a_chance_that_passed_is_no_jump() -> None:
     (jump,) = jumps(curve(0, 48, 0, 40))
     assert jump.after.at_ns == 3

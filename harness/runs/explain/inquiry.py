@@ -10,7 +10,6 @@ from tempfile import TemporaryDirectory
 from harness import reports
 from harness.core.errors import UsageError
 from harness.core.explanation import Explanation, Jump
-from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
@@ -81,9 +80,11 @@ class Inquiry:
             end_ns = found_ns and found_ns + BESIDE_NS
             search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
         else:
-            timeline = Timeline(record, anomaly, _starts(plan, found_ns))
+            began = {it.id for it in record.faults if it.began_ns is not None}
+            steps = tuple(it for it in plan.schedule if it.id in began and it.at_ns <= found_ns)
+            timeline = Timeline(record, anomaly, {it.id: it.at_ns for it in steps})
             marks = sorted({0, *(it + 1 for it in timeline.started.values())})
-            prefixes = Prefixes(plan, signature, found_ns, until)
+            prefixes = Prefixes(replace(plan, schedule=steps), signature, found_ns, until)
             search = Search(prefixes, marks, marks[-1], moments, count or REAL_COUNT, True)
         return cls(signature, timeline, search)
 
@@ -147,10 +148,6 @@ def store(record: RunRecord, explanation: Explanation) -> Path:
     content = to_json(explanation, format=EXPLANATION, indent=True)
     replace_file(record.folder / EXPLANATION, content)
     return reports.write(replace(record, explanation=explanation), record.folder)
-
-
-def _starts(plan: Plan, until_ns: int) -> dict[str, int]:
-    return {it.id: it.at_ns for it in plan.schedule if it.at_ns <= until_ns}
 
 
 def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:

@@ -134,7 +134,12 @@ class Search:
     def _decisive(self) -> list[int]:
         estimates = self.estimates()
         ends = [*(largest_rise(estimates) or ()), *estimates[:1]]
-        ends += [it for jump in jumps(estimates) for it in (jump.before, jump.after)]
+        found = jumps(estimates)
+        ends += [it for jump in found for it in (jump.before, jump.after)]
+        for jump in found[:1]:
+            # It may be wide only because the moments within it have too few runs.
+            within = [it for it in estimates if jump.before.at_ns < it.at_ns < jump.after.at_ns]
+            ends += [it for it in within if len(self._results[it.at_ns]) < self.count][-1:]
         return [*dict.fromkeys(it.at_ns for it in ends)]
 
     def _measure(self, at_ns: int) -> None:

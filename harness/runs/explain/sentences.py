@@ -41,6 +41,8 @@ def sentence(
         parts.append(jump_words(jumps[0], simulated=simulated))
         if not simulated:
             parts.append(f"The confidence is {min(jumps[0].confidence, 0.999):.1%}.")
+    elif not complete:
+        parts.append("No jump was found so far.")
     elif not any(it.violations for it in estimates):
         parts.append(f"The violation did not occur again: {_share(last)} had it.")
     elif first.probability < 0.5 and (rise := largest_rise(estimates)):
@@ -70,7 +72,7 @@ def jump_words(jump: Jump, *, simulated: bool) -> str:
     period = f"{rose} between {instant(before.at_ns)} and {instant(after.at_ns)}."
     if len(faults) > 1:
         return f"{period} In this period, the faults {joined(faults, 'and')} began.{during}"
-    return period + (f" In this period, {events[0].words}." if events else "") + during
+    return period + (f" Among other things, {events[0].words}." if events else "") + during
 
 
 def _share(estimate: Estimate) -> str:
