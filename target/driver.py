@@ -84,6 +84,7 @@ class Driver:
         self.node = Node(config, boot, rng, host.monotonic_ms())
         members = self.node.raft.members.current
         trace.boot(boot, self.node.state_machine.fingerprint, self.bugs, members)
+        self._trace_parts(boot.snapshot.index)
         self._events: list[Event] = []
         self._clients: dict[int, Respond] = {}
         self._commands: dict[int, bytes] = {}
@@ -214,6 +215,8 @@ class Driver:
                     self._answer(self._clients.pop(effect.ref), effect.answer)
                 case Save():
                     saves.append(effect)
+                    if effect.snapshot is not None:
+                        self._trace_parts(effect.snapshot.index)
                 case RoleChanged():
                     trace.happened(effect)
                     host.log(f"{effect.role} in term {effect.term}")
@@ -231,6 +234,11 @@ class Driver:
         if saves:
             self.storage.save(saves)
             host.sync_then(partial(self._synced, saves))
+
+    def _trace_parts(self, index: int) -> None:
+        """Writes the parts of the state, if it is still that of the snapshot up to ``index``."""
+        if 0 < index == self.node.applied:
+            self._trace.parts(index, self.node.state_machine.parts())
 
     def _synced(self, saves: list[Save]) -> None:
         """Tells the node that these saves are durable, and writes them to the trace."""

@@ -144,6 +144,14 @@ class StateMachine:
                 self.fingerprint = (self.fingerprint - self._session_hashes.pop(oldest)) & _MASK
         return result
 
+    def parts(self) -> dict[str, tuple[int, int]]:
+        """The number of items and a hash for each part, which show where two states differ."""
+        sessions = sum(self._session_hashes.values()) & _MASK
+        return {
+            "keys": (len(self._types), (self.fingerprint - sessions) & _MASK),
+            "sessions": (len(self._sessions), sessions),
+        }
+
     def _remember(self, session: str, last: Result) -> None:
         self._sessions[session] = last
         text = f"{session!a}{last.seq}@{last.index}{last.value!a}{last.error}"

@@ -7,7 +7,7 @@ the host's CLOCK_MONOTONIC, so the lines of several nodes on one host can be put
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from typing import Any, TextIO, TypeAlias
 from zlib import crc32
@@ -140,6 +140,11 @@ class Trace:
                 self._line("role", f'"role":"{role}","term":{term}')
             case Configured(index, voters):
                 self._line("config", f'"index":{index},"voters":{json.dumps(voters)}')
+
+    def parts(self, index: int, parts: Mapping[str, tuple[int, int]]) -> None:
+        """Writes the parts of the state that a snapshot was taken from, or has restored."""
+        shown = ",".join(f'["{name}",{count},"{it:x}"]' for name, (count, it) in parts.items())
+        self._line("parts", f'"index":{index},"parts":[{shown}]')
 
     def sent(self, to: tuple[str, ...], message: PeerMessage) -> None:
         """Writes a message just before it is sent."""

@@ -27,11 +27,11 @@ class Decoder:
 JSON = Decoder(json.loads, (ValueError, RecursionError))
 
 
-_MESSAGE = re.compile(rb'\n\{"t":\d+,"node":"[^"\n]*","e":"message",[^{\n]*\}(?=\n)')
+_MESSAGE = re.compile(rb'\n\{"t":\d+,"node":"[^"\n]*","e":"(?:message|parts)",[^{\n]*\}(?=\n)')
 
 
 def without_messages(trace: bytes) -> bytes:
-    """A trace without its ``message`` lines, which are optional and never change a verdict."""
+    """A trace without its optional ``message`` and ``parts`` lines, which change no verdict."""
     return _MESSAGE.sub(b"", trace)
 
 
