@@ -24,6 +24,7 @@ nav:
       - Transactions: transactions.md
       - In Python: python.md
       - Verdicts: verdicts.md
+      - Causes: causes.md
       - The report: report.md
       - Suites: suites.md
       - Continuous integration: ci.md

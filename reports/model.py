@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness.checker.explain.causes import causes
 from harness.checker.explain.circumstances import circumstances, culprit_of
+from harness.checker.explain.disk_faults import restarted_by
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
@@ -208,8 +209,16 @@ def build(run: RunRecord | Report) -> Report:
 def _needed_faults(record: RunRecord) -> tuple[str, ...]:
     """Names the faults that were needed to cause the violation. Empty if they are not known."""
     needed = [it for it in record.faults if it.id in record.ending.needed]
-    names = joined(tuple(f"{it.kind} {it.id}" for it in needed), "or")
-    return (clean(f"Without {names}, this does not happen."),) if needed else ()
+    plain = [it for it in needed if it.id in record.ending.plain_restarts]
+    names = joined(tuple(f"{it.kind} {it.id}" for it in needed if it not in plain), "or")
+    found = [f"Without {names}, this does not happen."] if len(plain) < len(needed) else []
+    for fault in plain:
+        nodes = joined(restarted_by(record, fault), "and")
+        found.append(
+            f"Any restart of {nodes} is enough: this also happens with a plain kill in place of "
+            f"{fault.kind} {fault.id}, but not without a restart."
+        )
+    return tuple(map(clean, found))
 
 
 def run_name(record: RunRecord) -> str:

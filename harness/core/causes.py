@@ -19,6 +19,16 @@ REFUSED_BUT_APPLIED = "refused but applied"
 EXPIRED_LOCK = "expired lock"
 EXITS = findings.DOES_NOT_START_AGAIN
 LOGS_DIVERGE = "logs diverge"
+NEW_LEADER = "read from a new leader"
+OLD_READ_INDEX = "old read index"
+BAD_SNAPSHOT = "wrong snapshot"
+UNSAFE_CHANGE = "unsafe change of members"
+WRONG_ANSWER = "answer to another request"
+WRONG_RESULT = "wrong result"
+CHANGED_MESSAGE = "changed message"
+NO_LEADER = "no leader"
+NO_COMMIT = "leader without progress"
+STUCK_FOLLOWER = "follower without progress"
 
 OF_TRACES = dict.fromkeys(
     (
@@ -42,6 +52,16 @@ TITLES = {
     EXPIRED_LOCK: "locks expire",
     LOGS_DIVERGE: "the logs of the nodes diverge",
     EXITS: "a server does not start again",
+    NEW_LEADER: "a new leader serves reads before its first commit",
+    OLD_READ_INDEX: "reads wait for an index that is too old",
+    BAD_SNAPSHOT: "a snapshot has the wrong index or term",
+    UNSAFE_CHANGE: "a leader changes the members in an unsafe way",
+    WRONG_ANSWER: "a client gets the result of another request",
+    WRONG_RESULT: "the state machine returns a wrong result",
+    CHANGED_MESSAGE: "messages change on their way",
+    NO_LEADER: "no leader is elected, or none lasts",
+    NO_COMMIT: "requests reach the leader, but get no result",
+    STUCK_FOLLOWER: "a follower never catches up",
 }
 """The names of the causes for people. Other causes have the name of their finding."""
 

@@ -42,6 +42,11 @@ def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) 
     return frozenset(found)
 
 
+def separates(fault: FaultRecord, one: str, other: str) -> bool:
+    """Whether a fault cuts the link between two nodes, in at least one direction."""
+    return not _cut_links([fault]).isdisjoint(((one, other), (other, one)))
+
+
 def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str]:
     """The majority that can continue after a fault has stopped or separated all other nodes.
 

@@ -80,6 +80,7 @@ class Ending:
         sentence: the headline of the report. The console shows it below the outcome.
         needed: the faults without which the violation did not occur. To find them, the run was
             repeated several times, each time without one fault.
+        plain_restarts: the needed faults that a plain restart of their servers can replace.
     """
 
     word: str
@@ -87,6 +88,7 @@ class Ending:
     sentence: str
     adequacy: Adequacy = field(default_factory=Adequacy)
     needed: tuple[str, ...] = ()
+    plain_restarts: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, outcome: RunOutcome, words: str, adequacy: Adequacy | None = None) -> Ending:

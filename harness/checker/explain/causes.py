@@ -7,7 +7,9 @@ is unknown, and nothing is reported.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from math import inf
+from typing import TYPE_CHECKING
 
 from harness.checker.checks.locks import LeaseCheck
 from harness.checker.checks.results import listed
@@ -24,9 +26,11 @@ from harness.checker.explain.circumstances import (
     CRASHING,
     acknowledged_changes,
     cut_off_since,
+    in_traces,
     named_by,
     role_at,
 )
+from harness.checker.explain.doubts import doubts
 from harness.checker.explain.durability import DAMAGE, crashes_of_all
 from harness.core import causes as ids
 from harness.core import findings
@@ -37,6 +41,9 @@ from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import Value
 from harness.core.verdict import REPEATED, Anomaly, Verdict, gravest
+
+if TYPE_CHECKING:
+    from harness.checker.diagnosis.diagnose import Diagnosis
 
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
 """Findings that occur when a request takes effect twice."""
@@ -57,15 +64,40 @@ LAST_WORDS = 180
 def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
     """The likely causes of an anomaly, as sentences. Empty if the cause is unknown.
 
-    There are at most two. The first comes from the faults, the leaders and the history. The second
-    is an earlier violation in the nodes' traces. The sentences may quote a server's log, so the
-    caller must escape special characters.
+    If the traces show the step at which a node first broke a rule, this step is the cause.
+    Otherwise the cause comes from the faults, the leaders and the history, and from an earlier
+    violation in the traces. A last sentence says what makes a cause from the traces uncertain. The
+    sentences may quote a server's log, so the caller must escape special characters.
     """
+    if weaker := weaker_than_promised(record, anomaly):
+        return (weaker,)
+    if diagnosis := _diagnosis(record, anomaly):
+        exits = _exits(record, anomaly)
+        if diagnosis.cause in (ids.EXITS, findings.SERVER_CRASHED):  # These come from the log.
+            return tuple(filter(None, (exits, diagnosis.words)))
+        return tuple(filter(None, (diagnosis.words, *doubts(record, diagnosis.at_ns), exits)))
     single = in_single_steps(record, anomaly)
-    found = weaker_than_promised(record, anomaly)
-    found = found or next((words for rule in _RULES if (words := rule(*single))), "")
+    found = next((words for rule in _rules(record) if (words := rule(*single))), "")
     inside = _unsaved_vote(record) or _first_in_traces(record, anomaly)
-    return tuple(words for words in (found, inside) if words)
+    texts = tuple(words for words in (found, inside) if words)
+    traced = in_traces(record)
+    if inside or (found and anomaly in traced):
+        return *texts, *doubts(record, traced[0].at_ns or 0)
+    return texts
+
+
+def _diagnosis(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
+    if not record.traces:
+        return None
+    from harness.checker.diagnosis.diagnose import diagnose  # `harness check` starts sooner
+
+    return diagnose(record, anomaly)
+
+
+def _rules(record: RunRecord) -> dict[Callable[[RunRecord, Anomaly], str], str]:
+    """The rules, except those that a check of the traces has refuted."""
+    passed = {it.checker for it in record.results if record.traces and it.verdict is Verdict.VALID}
+    return {rule: it for rule, it in _RULES.items() if _REFUTED_BY.get(rule) not in passed}
 
 
 def root_cause(record: RunRecord) -> str:
@@ -79,7 +111,7 @@ def root_cause(record: RunRecord) -> str:
     anomaly = worst[1]
     if _lost_disk(record, anomaly):
         return ids.LOST_DISK
-    for first in _in_traces(record):
+    for first in in_traces(record):
         # An election without a pre-vote only disturbs the leader, so it explains nothing else.
         earliest = (first.at_ns or 0) - record.uncertainty_ns
         earlier = first.kind != findings.NO_PRE_VOTE and earliest <= (anomaly.at_ns or 0)
@@ -87,10 +119,12 @@ def root_cause(record: RunRecord) -> str:
             return ids.OF_TRACES.get(first.kind, first.kind)
     if weaker_than_promised(record, anomaly):
         return ""
+    if diagnosis := _diagnosis(record, anomaly):
+        return diagnosis.cause
     record, anomaly = in_single_steps(record, anomaly)
     source = source_of_read(record, anomaly)
     # An old leader can return anything, so other rules fit its answers only by chance.
-    rules = {} if source == ids.OLD_LEADER else _RULES
+    rules = {} if source == ids.OLD_LEADER else _rules(record)
     if found := next((it for rule, it in rules.items() if it and rule(record, anomaly)), ""):
         return found
     # A transaction that only reads would count as a write.
@@ -268,7 +302,7 @@ def _unsaved_vote(record: RunRecord) -> str:
 
     No fault had damaged its disk, so the server had not saved them.
     """
-    for anomaly in _in_traces(record):
+    for anomaly in in_traces(record):
         if anomaly.kind not in (findings.TERM_WENT_BACK, findings.VOTE_CHANGED):
             continue
         node, at_ns = _node(record, anomaly), anomaly.at_ns or 0
@@ -282,22 +316,11 @@ def _unsaved_vote(record: RunRecord) -> str:
 
 def _first_in_traces(record: RunRecord, anomaly: Anomaly) -> str:
     """Rule: the nodes' traces show a violation that came before the anomaly."""
-    first = next(iter(_in_traces(record)), None)
+    first = next(iter(in_traces(record)), None)
     if first is None or first.kind == anomaly.kind or (first.at_ns or 0) >= (anomaly.at_ns or 0):
         return ""
     at = show_ms(max(0, first.at_ns or 0))
     return f"{first.sentence} This was the first violation inside the nodes, {at} into the run."
-
-
-def _in_traces(record: RunRecord) -> list[Anomaly]:
-    """The violations that the nodes' traces show, in order of time."""
-    found = [
-        anomaly
-        for result in record.results
-        if "trace_lines" in result.figures
-        for anomaly in result.anomalies
-    ]
-    return sorted(found, key=lambda it: it.at_ns or 0)
 
 
 def _node(record: RunRecord, anomaly: Anomaly) -> str:
@@ -331,3 +354,11 @@ _RULES = {
 
 The id is empty if the rule fits several causes.
 """
+
+_REFUTED_BY = {
+    discarded_writes: "majority-commit",
+    crash_before_replication: "majority-commit",
+    not_on_disk: "leader-completeness",
+    _counter_in_memory: "leader-completeness",
+}
+"""Rules that are wrong if a check of the traces has passed → this check."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.checker.checks.results import listed
 from harness.checker.explain.circumstances import (
     READS,
     circumstances,
@@ -14,6 +15,7 @@ from harness.checker.explain.circumstances import (
 )
 from harness.core import causes, findings
 from harness.core.operations import Operation
+from harness.core.reachability import separates
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, gravity
@@ -28,6 +30,9 @@ be a coincidence.
 JUST_ELECTED_NS = SECOND // 4
 """For this long after its election a leader may lack recent writes."""
 
+CATCHING_UP_NS = 2 * SECOND
+"""For this long after a partition a node may lack the writes that it missed."""
+
 
 def old_data(record: RunRecord, anomaly: Anomaly) -> str:
     """Rule: old data came from a node that was cut off, replaced, newly elected or behind."""
@@ -35,10 +40,55 @@ def old_data(record: RunRecord, anomaly: Anomaly) -> str:
     if gravity(anomaly.kind) != gravity(findings.STALE_READ) or not (culprit and culprit.node):
         return ""
     role = role_at(record, culprit.node, end_of(culprit))
+    if _was_current(record, anomaly, culprit):
+        return ""
     return (
         _cut_off_or_replaced(record, culprit, role)
         or _new_leader(record, culprit)
         or _lagging_follower(record, anomaly, culprit, role)
+        or _missed_the_write(record, anomaly, culprit)
+    )
+
+
+def _was_current(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> bool:
+    """Whether the node had applied the entries of all operations that contradict its answer."""
+    others = [it.position for it in named_by(record, anomaly) if it.index != culprit.index]
+    known = [it for it in others if it is not None]
+    return bool(record.traces and known) and max(known) <= (culprit.position or -1)
+
+
+def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> str:
+    """Rule: another node had shown the newer data, across a partition or without any fault.
+
+    This rule also works if the leaders are unknown.
+    """
+    node, at_ns = culprit.node or "", end_of(culprit)
+    before = [it for it in named_by(record, anomaly) if it.end and it.end < culprit.start]
+    newer = max(before, key=end_of, default=None)
+    nodes = record.plan.nodes if record.plan else ()
+    if newer is None or node not in nodes or newer.node not in nodes:
+        return ""
+    faults = [it for it in record.faults if it.began_ns is not None and it.began_ns <= at_ns]
+    sources = {newer.node, *(it.node for it in leaders_at(record, end_of(newer)))}
+    if any(cut_off_since(record, it or "", end_of(newer)) is not None for it in sources):
+        return ""  # The mistake may be that the write was acknowledged.
+    for fault in faults:
+        apart = sorted(it for it in sources if it and separates(fault, it, node))
+        since = culprit.start - (fault.healing_ns or fault.ended_ns or at_ns)
+        if apart and fault.in_force(end_of(newer)) and since <= CATCHING_UP_NS:
+            state = f"had ended {show_ms(since)} before the read" if since > 0 else "still lasted"
+            return (
+                f"The answer came from {node}. When “{newer.words()}” was answered, {fault.kind} "
+                f"{fault.id} separated {node} from {listed(apart)}, and it {state}. So {node} "
+                "answered from a copy that had not got the write."
+            )
+    # After a crash, a node may have lost data. After a partition, writes may have been discarded.
+    if faults or newer.node == node or any(it.role == "leader" for it in record.roles):
+        return ""
+    return (
+        f"The answer came from {node}, {show_ms(culprit.start - end_of(newer))} after {newer.node} "
+        f"had answered “{newer.words()}”. No fault had begun yet, so {node} probably serves reads "
+        "from its own copy, which gets writes later."
     )
 
 
@@ -55,6 +105,7 @@ def source_of_read(record: RunRecord, anomaly: Anomaly) -> str:
     if role and role.role == "leader" and _cut_off_or_replaced(record, culprit, role):
         return causes.OLD_LEADER
     old = gravity(anomaly.kind) == gravity(findings.STALE_READ)
+    old = old and not _was_current(record, anomaly, culprit)
     behind = old and _lagging_follower(record, anomaly, culprit, role)
     return causes.LAGGING_FOLLOWER if behind else ""
 

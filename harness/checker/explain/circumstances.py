@@ -101,3 +101,14 @@ def acknowledged_changes(record: RunRecord) -> Sequence[Operation]:
 def end_of(operation: Operation) -> int:
     """When an operation was answered. Its start if it was not answered."""
     return operation.start if operation.end is None else operation.end
+
+
+def in_traces(record: RunRecord) -> list[Anomaly]:
+    """The violations that the nodes' traces show, in order of time."""
+    found = [
+        anomaly
+        for result in record.results
+        if "trace_lines" in result.figures
+        for anomaly in result.anomalies
+    ]
+    return sorted(found, key=lambda it: it.at_ns or 0)

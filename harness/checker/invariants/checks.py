@@ -80,7 +80,7 @@ class _Pass:
     limit: str | None
 
 
-_JSON = Decoder(
+FAST_JSON = Decoder(
     msgspec.json.Decoder().decode, (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 )
 
@@ -122,7 +122,7 @@ def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
     limit: str | None = None
     try:
         with gc_disabled():
-            for line in merged(evidence.traces, _JSON, evidence.clocks, messages=False):
+            for line in merged(evidence.traces, FAST_JSON, evidence.clocks, messages=False):
                 watch.line(line)
                 if watch.lines % 1024 == 0:
                     budget.check()

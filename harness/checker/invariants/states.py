@@ -60,10 +60,15 @@ class StateMachineSafety(Invariant):
         config, name, since = self.configs.setdefault(index, (own, node.name, t))
         if config != own:
             steps = tuple(
-                (when, f"{who} applied entry {index} with the voters {listed(list(members))}")
-                for when, who, (_, members) in ((since, name, config), (t, node.name, own))
+                (when, f"{who} applied entry {index} with {_config_words(*used)}")
+                for when, who, used in ((since, name, config), (t, node.name, own))
             )
             sentence = f"{name} and {node.name} have different voters after entry {index}."
+            if config[1] == own[1]:
+                sentence = (
+                    f"{name} and {node.name} have different configurations after entry {index}: "
+                    f"those of the entries {config[0]} and {at}, which have the same voters."
+                )
             self.report(findings.DIFFERENT_VOTERS_AT_ONE_INDEX, sentence, t, node.name, steps=steps)
 
     def finish(self) -> None:
@@ -85,3 +90,8 @@ class StateMachineSafety(Invariant):
     def words(self) -> str:
         """Says what was checked: ``30 states at 12 indices``."""
         return f"{counted(self.checked, 'state')} at {len(self.states):,} indices"
+
+
+def _config_words(index: int, voters: tuple[str, ...]) -> str:
+    config = f"the configuration of entry {index}" if index else "the first configuration"
+    return f"{config}, whose voters are {listed(list(voters))}"

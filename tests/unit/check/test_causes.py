@@ -506,3 +506,9 @@ def test_an_earlier_violation_inside_the_nodes_is_the_cause() -> None:
     assert cause_of(record, stale, replace(inside, kind="the vote changed")) == "the vote changed"
     assert cause_of(record, stale, replace(inside, at_ns=ms(30_000))) == ids.OLD_LEADER
     assert cause_of(record, stale, replace(inside, kind=NO_PRE_VOTE)) == ids.OLD_LEADER
+
+
+@pytest.mark.parametrize(("at_ms", "found"), [(30_500, True), (33_000, False)])
+def test_old_data_soon_after_a_partition(at_ms: int, *, found: bool) -> None:
+    record, stale = reading("n1", at_ms)
+    assert ("separated n1 from n4" in reported(replace(record, roles=()), stale)) is found

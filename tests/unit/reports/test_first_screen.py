@@ -87,7 +87,8 @@ def next_step(record: RunRecord) -> str:
 
 
 def test_the_first_screen_has_the_one_command_that_helps_most():
-    unclear = with_plan(replace(records.stale_read(), roles=(), faults=()), runtime="sim")
+    kill = records.fault("K1", "kill", 1, 2, "n1 SIGKILL")
+    unclear = with_plan(replace(records.stale_read(), roles=(), faults=(kill,)), runtime="sim")
     assert not build(unclear).causes
     assert next_step(unclear).startswith("harness explain ")
     explained = replace(unclear, explanation=explanations.flat().explanation)

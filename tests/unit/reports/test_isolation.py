@@ -23,6 +23,7 @@ from harness.reports.annotations import commands
 from harness.reports.console import Console
 from harness.reports.isolation import Proof
 from harness.result import result_of
+from harness.store import load_run
 from tests.unit.reports import golden, records
 from tests.unit.reports import transactions as made
 
@@ -168,6 +169,9 @@ def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
         seed=1,
         out=tmp_path,
     )
-    assert "lost when all nodes were powered off" in " ".join(result.story.split())
+    assert "gone after a restart" in " ".join(result.story.split())
+    assert result.folder is not None
+    without_traces = build(replace(load_run(result.folder), traces={}))
+    assert "lost when all nodes were powered off" in without_traces.causes[0]
     assert result.levels["serializable"] is Verdict.INVALID
-    assert result.folder is not None and (result.folder / "anomaly.sql").is_file()
+    assert (result.folder / "anomaly.sql").is_file()

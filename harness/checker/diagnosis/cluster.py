@@ -1,0 +1,193 @@
+"""The state of all nodes, as far as their traces have been read."""
+
+from __future__ import annotations
+
+from bisect import insort
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from harness.checker.invariants.node import DurableLog, NodeView
+
+Fields: TypeAlias = Mapping[str, Any]
+"""A line of a trace."""
+
+Config: TypeAlias = tuple[int, tuple[str, ...]]
+"""The index of a configuration's entry, and its voters."""
+
+
+@dataclass(slots=True)
+class Node(NodeView):
+    """A node.
+
+    Attributes:
+        started: when its server last started, in run nanoseconds.
+        emptied: when it last started on an empty disk. None if it never lost its disk.
+        stepped_down: it has just stopped leading, so its next commit may still be a leader's.
+    """
+
+    role: str = "follower"
+    started: int = 0
+    emptied: int | None = None
+    stepped_down: bool = False
+
+    @property
+    def end(self) -> tuple[int, int]:
+        """The term and the index of the last entry on its disk. The newer log has the greater."""
+        return self.log.term(self.log.last) or 0, self.log.last
+
+
+@dataclass(slots=True)
+class Leader:
+    """The leader of a term. ``log`` is the log that it had at its election."""
+
+    node: str
+    term: int
+    t: int
+    log: DurableLog
+
+    def term_at(self, index: int) -> int | None:
+        """The term of its entry at ``index``, once it has one. None if that is in a snapshot."""
+        return self.term if index > self.log.last else self.log.term(index)
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """The first commit of an entry: the entry's term, and the leader that committed it."""
+
+    term: int
+    t: int
+    leader: Leader
+
+
+@dataclass(slots=True)
+class Cluster:
+    """All nodes, and what they have done together. Times are in run nanoseconds.
+
+    Attributes:
+        has_messages: whether the traces contain the optional messages.
+        top: the highest index that a leader has committed.
+        entries: (index, term) → the checksum, the previous entry's term and the first writer.
+        configs: (index, term) of a configuration's entry → its voters, and when it was appended.
+        committed_configs: the committed configurations, in order.
+    """
+
+    nodes: dict[str, Node]
+    has_messages: bool = False
+    leaders: dict[int, Leader] = field(default_factory=dict)
+    commits: dict[int, Commit] = field(default_factory=dict)
+    top: int = 0
+    entries: dict[tuple[int, int], tuple[str, int | None, str]] = field(default_factory=dict)
+    configs: dict[tuple[int, int], tuple[tuple[str, ...], int]] = field(default_factory=dict)
+    committed_configs: list[Config] = field(default_factory=list)
+
+    def voters(self, node: Node) -> tuple[str, ...]:
+        """The voters according to a node."""
+        return node.configs[-1][1] if node.configs else tuple(self.nodes)
+
+    def committed_term(self, index: int) -> int | None:
+        """The term of the committed entry at ``index``, if it is known."""
+        return self.commits[index].term if index in self.commits else None
+
+    def committed_sum(self, index: int) -> str:
+        """The checksum of the committed entry at ``index``. Empty if it is unknown."""
+        return self.entries.get((index, self.committed_term(index) or 0), ("",))[0]
+
+    def emptied(self, node: Node, names: Iterable[str]) -> list[str]:
+        """Those of ``names`` that lost their disk after the configuration of ``node`` was made."""
+        index = node.configs[-1][0] if node.configs else 0
+        made = self.configs.get((index, node.log.term(index) or self.committed_term(index) or 0))
+        lost = {name: self.nodes[name].emptied for name in names if name in self.nodes}
+        return [name for name, t in lost.items() if made and t is not None and t > made[1]]
+
+    def boot(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``boot`` line."""
+        if node.booted and line.get("identity", 0) != node.identity:
+            node.emptied = t
+        node.started_on(line.get("identity", 0))
+        node.booted, node.started, node.role, node.stepped_down = True, t, "follower", False
+        node.log = log_at_boot(line)
+        node.term = node.kept_term = line["term"]
+        node.kept_vote = line["vote"]
+        node.commit = node.applied = node.log.snapshot
+        node.configs.clear()
+        if "config" in line:
+            node.use_config(line["config"][0], tuple(line["config"][1]))
+        self._note_entries(node, node.log.base + 1)
+
+    def role(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``role`` line."""
+        node.stepped_down |= node.role == "leader"
+        node.role, node.term = line["role"], line["term"]
+        if node.role == "leader" and node.term not in self.leaders:
+            log = node.log
+            copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
+            self.leaders[node.term] = Leader(node.name, node.term, t, copy)
+
+    def vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a ``vote`` line."""
+        node.kept_term, node.kept_vote = line["term"], line["vote"]
+
+    def durable(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``durable`` line."""
+        node.log.replace_from(line["from"], line["log"], line.get("sums"))
+        self._note_entries(node, line["from"])
+        if node.configs and node.configs[-1][0] >= line["from"]:
+            index, voters = node.configs[-1]
+            leader = self.leaders.get(node.log.term(index) or 0)
+            if leader is not None and leader.node == node.name:
+                self._note_config(t, (index, voters), leader.term)
+
+    def _note_entries(self, node: Node, first: int) -> None:
+        log = node.log
+        before = log.term(first - 1)
+        for place in range(first - log.base - 1, len(log.terms)):
+            term = log.terms[place]
+            entry = log.sums[place], before, node.name
+            self.entries.setdefault((log.base + 1 + place, term), entry)
+            before = term
+
+    def snapshot(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a ``snapshot`` line."""
+        node.log.compact(line["index"], line["term"])
+
+    def config(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``config`` line."""
+        node.use_config(line["index"], tuple(line["voters"]))
+        if node.role == "leader" and line["index"] > node.log.last:
+            self._note_config(t, node.configs[-1], node.term)
+
+    def _note_config(self, t: int, config: Config, term: int) -> None:
+        index, voters = config
+        if (index, term) not in self.configs:
+            self.configs[index, term] = voters, t
+            if self.committed_term(index) == term:  # because of the clock error
+                insort(self.committed_configs, config)
+
+    def commit(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``commit`` line."""
+        node.commit = line["index"]
+        leader = self.leaders.get(node.term if node.role == "leader" else line["term"])
+        if leader is None or leader.node != node.name:
+            return
+        for index in range(self.top + 1, min(node.commit, node.log.last + MOST_UNSAVED) + 1):
+            self.top = index
+            if term := leader.term_at(index):
+                self.commits[index] = Commit(term, t, leader)
+                if made := self.configs.get((index, term)):
+                    self.committed_configs.append((index, made[0]))
+
+    def apply(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes an ``apply`` line."""
+        node.applied = line["index"]
+
+
+MOST_UNSAVED = 100_000
+"""A commit index that is further beyond a leader's disk is taken for a wrong number."""
+
+
+def log_at_boot(line: Fields) -> DurableLog:
+    """The log in a ``boot`` line."""
+    log = DurableLog()
+    log.start(line["snapshot"][0], line["snapshot"][1], line["log"], line.get("sums"))
+    return log

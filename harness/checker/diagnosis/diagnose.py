@@ -1,0 +1,202 @@
+"""Reads the traces of a run once, applies all rules, and chooses the cause."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from math import inf
+
+from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.commits import FEW_COPIES, Commits
+from harness.checker.diagnosis.disks import Disks
+from harness.checker.diagnosis.elections import FEW_VOTES, Elections
+from harness.checker.diagnosis.exits import Exits
+from harness.checker.diagnosis.followers import Followers
+from harness.checker.diagnosis.members import Members
+from harness.checker.diagnosis.outcomes import Outcomes
+from harness.checker.diagnosis.pre_votes import PreVotes
+from harness.checker.diagnosis.reads import Reads
+from harness.checker.diagnosis.requests import Requests
+from harness.checker.diagnosis.rule import STEP_NS, Breach, Rules, words
+from harness.checker.diagnosis.stalls import Stalls
+from harness.checker.diagnosis.states import States
+from harness.checker.diagnosis.wire import Wire
+from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
+from harness.checker.explain.doubts import first_crash
+from harness.checker.invariants.checks import FAST_JSON
+from harness.core import findings
+from harness.core.gc_control import gc_disabled
+from harness.core.operations import READS
+from harness.core.run import RunRecord
+from harness.core.traces import merged
+from harness.core.units import SECOND
+from harness.core.verdict import Anomaly
+
+MOST_LINES = 1_000_000
+"""Only this many lines of the traces are read, which takes a few seconds."""
+FURTHER_LINES = 50_000
+"""The number of lines that are read after the anomaly, if a rule was broken before it."""
+
+STALLS = (findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL)
+EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
+STALL_NS = 5 * SECOND
+"""A stall is explained from the messages of at most this long."""
+
+DAMAGE = (OSError, LookupError, TypeError, ValueError, AttributeError)
+"""The errors that lines of the wrong shape can cause."""
+
+EVENTS = ("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply")
+
+Handler = Callable[[int, Node, Fields], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """The cause of an anomaly: its id, its time in run nanoseconds, and its description."""
+
+    cause: str
+    at_ns: int
+    words: str
+
+
+def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
+    """Finds the first step that broke a rule before an anomaly. None if the traces show none."""
+    if record.plan is None or not record.traces:
+        return None
+    until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
+    cluster = Cluster({name: Node(name) for name in record.plan.nodes})
+    requests, states = Requests(cluster, record), States(cluster, record)
+    groups = (Wire, Disks, Elections, Commits, Followers, Members)
+    rules = [*(group(cluster, record) for group in groups), states, requests]
+    special: Reads | Stalls | Exits | PreVotes = Reads(cluster, record)
+    if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
+        anomaly, until = crash, crash.at_ns or 0
+    if anomaly.kind in STALLS:
+        since, until = _stalled(record, anomaly, until)
+        special = Stalls(cluster, record, since)
+    elif anomaly.kind in EXITS:
+        special = Exits(cluster, record, until)
+    elif anomaly.kind == findings.NO_PRE_VOTE:
+        special = PreVotes(cluster, record)
+    complete = replay(record, cluster, [*rules, special], until)
+    found = {name: it for group in (*rules, special) for name, it in group.found.items()}
+    first = min(found.values(), key=lambda it: it[0].t, default=None)
+    # A breach after the first violation in the traces may be a consequence of this violation.
+    violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
+    if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
+        return _of_breaches(first, found)
+    if not complete or violated <= until:
+        return None
+    match special:
+        case Exits() if node := cluster.nodes.get(anomaly.sentence.partition(" ")[0]):
+            crashed = anomaly.kind == findings.SERVER_CRASHED
+            text = special.death(node, " ".join(anomaly.steps)) if crashed else special.start(node)
+            return Diagnosis(anomaly.kind, until, text) if text else None
+        case Stalls():
+            named = re.findall(r"[\w.-]*\w", anomaly.sentence)
+            waiting = (
+                []
+                if anomaly.kind == findings.NO_SERVICE
+                else [it for it in cluster.nodes if it in named]
+            )
+            breach = special.explain(requests, waiting)
+        case Reads() if anomaly.operations and not anomaly.transactions:
+            if old := _old_reads(special, anomaly, until):
+                return _diagnosis(old)
+            breach = Outcomes(requests, states, anomaly, until).explain()
+        case _:
+            return None
+    return _diagnosis([breach]) if breach else None
+
+
+def _violations(record: RunRecord) -> list[Anomaly]:
+    return [it for it in in_traces(record) if it.kind != findings.NO_PRE_VOTE]
+
+
+def _of_breaches(first: Sequence[Breach], found: Mapping[str, Sequence[Breach]]) -> Diagnosis:
+    """Describes the rule that was broken first. Elections and commits use the same quorum."""
+    quorums = {FEW_VOTES, FEW_COPIES}
+    if first[0].mechanism not in quorums or not quorums <= found.keys():
+        return _diagnosis(first)
+    both = sorted((*found[FEW_VOTES], *found[FEW_COPIES]), key=lambda it: it.t)
+    shared = set.intersection(
+        *({name for it in found[one] for name in it.hints} for one in quorums)
+    )
+    mechanism = (
+        "The quorum is wrong: both elections and commits succeed without a majority of the voters."
+    )
+    return _diagnosis(
+        [
+            replace(
+                it,
+                mechanism=mechanism,
+                hints={name: it.hints[name] for name in it.hints if name in shared},
+            )
+            for it in both
+        ]
+    )
+
+
+def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
+    """The reads that skipped the same step as a read of the anomaly. May be empty."""
+    named = [it for it in named_by(reads.record, anomaly) if it.call.f in READS]
+    if anomaly.kind == findings.ANSWERED_ALONE and named:
+        reads.explain_alone(named[-1])
+    elif named:
+        reads.explain(until)
+    ends = {it.end for it in named}
+    return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
+
+
+def _diagnosis(breaches: Sequence[Breach]) -> Diagnosis:
+    return Diagnosis(breaches[0].cause, breaches[0].t, words(breaches))
+
+
+def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:
+    """A period in the middle of a stall, because faults and elections may mark its ends."""
+    first = culprit_of(record, anomaly)
+    margin = 0 if first is None else (until - first.start) // 5
+    since = until - STALL_NS if first is None else first.start + margin
+    return since, min(until - margin, since + STALL_NS)
+
+
+def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns: int) -> bool:
+    """Passes the traces to the rules. Returns whether all lines up to a time were read."""
+    handlers: defaultdict[str, list[Handler]] = defaultdict(list)
+    for group in rules:
+        for name in dir(group):
+            if name.startswith(("on_", "sent_", "got_")):
+                handlers[name.removeprefix("on_").replace("_", "-")].append(getattr(group, name))
+    for name in EVENTS:
+        handlers[name].append(getattr(cluster, name))
+    error, count, further = record.uncertainty_ns, 0, 0
+    try:
+        with gc_disabled():
+            for line in islice(merged(record.traces, FAST_JSON, record.machine_clocks), MOST_LINES):
+                t, node, fields = line.t - record.origin_ns, cluster.nodes[line.node], line.fields
+                if t > until_ns + 2 * error + STEP_NS:
+                    # Further breaches show which hints are no coincidence.
+                    further += 1
+                    if further > FURTHER_LINES or (
+                        further == 1 and not any(it.found for it in rules)
+                    ):
+                        break
+                count += 1
+                for group in rules if error else ():
+                    group.settle(t)
+                if line.e == "message":
+                    cluster.has_messages = True
+                    for handler in handlers[
+                        ("sent-" if "to" in fields else "got-") + fields["kind"]
+                    ]:
+                        handler(t, node, fields)
+                for handler in handlers[line.e]:
+                    handler(t, node, fields)
+    except DAMAGE:
+        return False  # The trace is damaged. What was found before the damage still counts.
+    for group in rules if count < MOST_LINES else ():
+        group.settle(until_ns + 2 * error + 1)
+    return count < MOST_LINES

@@ -1,0 +1,127 @@
+"""Explains why a server died or cannot start, from its log and from its last steps."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from pathlib import PurePath
+
+from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.rule import STEP_NS, Rules
+from harness.checker.explain.disk_faults import (
+    before_start,
+    destroyed_before,
+    fault_words,
+    ignored_sync,
+)
+from harness.core.run import RunRecord
+
+REPAIRS = (" torn ", " truncat", " repair", " unfinished ", " incomplete ")
+"""Words in a log line with which servers report that they found an unfinished write."""
+
+QUOTED = 160
+MESSAGES = 2
+"""The number of messages of a server's last step that are shown."""
+
+_TRACEBACK = re.compile(
+    r'^  File "([^"\n]+)", line \d+, in (\S+)\n(?:    (\S.*)\n)?(?:    .*\n)*(\w.*)$', re.MULTILINE
+)
+"""The innermost frame of a Python traceback, its source line, and the exception."""
+
+
+class Exits(Rules):
+    """Notes what each server did last, and what it found at its last successful start."""
+
+    def __init__(self, cluster: Cluster, record: RunRecord, until_ns: int) -> None:
+        super().__init__(cluster, record)
+        self._until_ns = until_ns
+        self._found: dict[str, str] = {}
+        self._last: dict[str, int] = {}
+        """Node → the time of its last line."""
+        self._handling: defaultdict[str, list[Fields]] = defaultdict(list)
+        """Node → the messages of its last step, if it has done nothing since."""
+
+    def on_boot(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a start after a crash that came while a snapshot was installed."""
+        self.on_durable(t, node, line)
+        self._found.pop(node.name, None)
+        index = line["snapshot"][0]
+        if node.booted and index > max(node.log.snapshot, node.log.last):
+            self._found[node.name] = (
+                "At its previous start, it had found a half-installed snapshot: the snapshot "
+                f"ended at entry {index}, and the log at {node.log.last}."
+            )
+
+    def on_durable(self, t: int, node: Node, _line: Fields) -> None:
+        """Notes that a step has ended."""
+        if t <= self._until_ns:
+            self._last[node.name] = t
+            self._handling[node.name].clear()
+
+    def on_message(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a message."""
+        if "to" in line or t - self._last.get(node.name, t) > STEP_NS:
+            self.on_durable(t, node, line)
+        if "from" in line and t <= self._until_ns:
+            self._last[node.name] = t
+            self._handling[node.name].append(line)
+
+    def death(self, node: Node, quoted: str) -> str:
+        """Sentences about a server that ended. ``quoted`` is what the finding quotes of its log."""
+        tracebacks = _TRACEBACK.findall(self.record.logs.get(node.name, ""))
+        found = next((it for it in tracebacks if it[3].strip()[:QUOTED] in quoted), None)
+        words = ""
+        if found:
+            path, function, source, error = found
+            at = f", at “{source[:QUOTED]}”" if source else ""
+            words = (
+                f"The server of {node.name} died with “{error[:QUOTED]}” in {function} "
+                f"({PurePath(path).name}){at}. "
+            )
+        last = self._last.get(node.name, node.started)
+        if self._until_ns - last > STEP_NS and before_start(
+            self.record, node.name, last, self._until_ns
+        ):
+            return words + f"{node.name} failed at its start. {self.start(node)}"
+        messages = " and ".join(map(_message, self._handling[node.name][-MESSAGES:]))
+        if not (words or messages):
+            return ""
+        handling = f" It was handling {messages}." if messages else ""
+        return (
+            f"{words}{node.name} was a {node.role} of term {node.term}, with a snapshot "
+            "up to entry "
+            f"{node.log.snapshot}, commit index {node.commit} and a log up to entry "
+            f"{node.log.last}.{handling}"
+        )
+
+    def start(self, node: Node) -> str:
+        """Sentences about the files of a server that does not start."""
+        record, log, at_ns = self.record, node.log, self._until_ns
+        if sync := ignored_sync(record, node.name, at_ns):
+            return sync
+        ended = self._last.get(node.name, node.started)
+        fault = before_start(record, node.name, ended - STEP_NS, at_ns, first=True)
+        snapshot = f"a snapshot up to entry {log.snapshot} and " * (log.snapshot > 0)
+        after = f" It was ended by {fault_words(fault)}." if fault else ""
+        parts = [f"{node.name} had saved {snapshot}its log up to entry {log.last}.{after}"]
+        if not destroyed_before(record, at_ns, node.name):
+            parts.insert(
+                0,
+                "No fault had damaged its saved data, so the server does not recover from what its "
+                "own writes and a crash left on the disk.",
+            )
+        parts += filter(None, (self._found.get(node.name), self._repair(node)))
+        return " ".join(parts)
+
+    def _repair(self, node: Node) -> str:
+        """Quotes the last log line about an unfinished write, except in the final error."""
+        lines = self.record.logs.get(node.name, "").splitlines()
+        error = lines[-1][-40:] if lines else ""
+        found = [it for it in lines if error not in it and any(word in it for word in REPAIRS)]
+        return f"At an earlier start, it had logged “{found[-1][:QUOTED]}”." if found else ""
+
+
+def _message(line: Fields) -> str:
+    hidden = ("t", "node", "e", "from", "kind", "round", "sum")
+    fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in hidden)
+    return f"“{line['kind']}” from {line['from']} ({fields})"

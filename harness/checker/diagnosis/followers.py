@@ -1,0 +1,253 @@
+"""Rules for what a follower does with the entries of its leader (Ongaro 2014, section 3.5)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+
+from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.rule import Rules, span
+from harness.core import causes
+from harness.core.run import RunRecord
+
+KEPT = "A follower kept an entry that conflicts with the leader's, instead of replacing it on disk."
+UNCHECKED = "A follower accepted an append although its previous entry differs from the leader's."
+UNCOMPARED = (
+    "A follower advanced its commit index over entries that it had not compared with the leader's."
+)
+
+
+@dataclass(slots=True)
+class Heard:
+    """What a follower has received from the leader of one term since its start.
+
+    Attributes:
+        compared: the highest index up to which a message has shown that the logs agree.
+        commit: the highest commit index of the leader.
+        confirmed: the highest index that the follower has confirmed.
+        offered: the indexes of the entries in messages that fit the follower's log.
+        last: the last append.
+        fitted: whether the last append fitted the follower's log.
+    """
+
+    compared: int = 0
+    commit: int = 0
+    confirmed: int = 0
+    offered: range = range(0)
+    last: Fields | None = None
+    fitted: bool = True
+
+
+@dataclass(slots=True)
+class Follower:
+    """What a follower has received since its start.
+
+    ``stale`` is an append of an earlier term, if no other entries have arrived since the last save.
+    """
+
+    terms: defaultdict[int, Heard] = field(default_factory=lambda: defaultdict(Heard))
+    may_commit: int = 0
+    unsaved: bool = False
+    stale: Fields | None = None
+
+
+class Followers(Rules):
+    """A follower confirms and commits only the leader's entries, and removes only conflicts."""
+
+    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
+        super().__init__(cluster, record)
+        self._of: defaultdict[str, Follower] = defaultdict(Follower)
+
+    def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Forgets what a node had only in memory."""
+        self._of[node.name] = Follower()
+
+    def got_append(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes how far an append shows that the logs agree."""
+        own, prev = self._of[node.name], line["prev"]
+        if line["term"] < node.term:
+            own.stale = line if line["entries"] and not own.unsaved else own.stale
+            return
+        node.stepped_down &= node.role == "leader"
+        heard, end = own.terms[line["term"]], prev + line["entries"]
+        heard.last, heard.commit = line, max(heard.commit, line["commit"])
+        heard.fitted = (
+            prev <= max(heard.compared, node.commit)
+            or node.log.term(prev) == line["prev_term"]
+            or self._may_be_unsaved(node, prev, line["prev_term"])
+        )
+        if heard.fitted:
+            heard.compared = max(heard.compared, end)
+            if line["entries"]:
+                first = min(heard.offered.start, prev + 1) if heard.offered else prev + 1
+                heard.offered = range(first, max(heard.offered.stop, end + 1))
+                own.unsaved, own.stale = True, None
+        own.may_commit = max(own.may_commit, min(heard.compared, heard.commit))
+
+    def _may_be_unsaved(self, node: Node, index: int, term: int) -> bool:
+        """Whether a node may have an entry in memory that is not on its disk yet."""
+        leaders, own = self.cluster.leaders, self._of[node.name]
+        if term in leaders and leaders[term].node == node.name and index > node.log.last:
+            return True
+        return own.unsaved and any(
+            index in heard.offered and (it not in leaders or leaders[it].term_at(index) == term)
+            for it, heard in own.terms.items()
+        )
+
+    def got_snapshot(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes that a follower may have all entries of a snapshot."""
+        if line["term"] >= node.term:
+            own = self._of[node.name]
+            heard = own.terms[line["term"]]
+            heard.compared = max(heard.compared, line["index"])
+            own.may_commit, own.stale = max(own.may_commit, line["index"]), None
+
+    def on_commit(self, t: int, node: Node, line: Fields) -> None:
+        """Checks a commit of a follower."""
+        index, term, own = line["index"], line["term"], self._of[node.name]
+        leader, writer = self.cluster.leaders.get(node.term), self.cluster.leaders.get(term)
+        as_leader = (
+            writer is not None and writer.node == node.name and self._was_leading(node, index)
+        )
+        if node.role == "leader" or as_leader or leader is None or index <= node.commit:
+            return
+        theirs, heard = leader.term_at(index), own.terms[node.term]
+        differs = bool(term and theirs) and term != theirs
+        entries = f" Its entry {index} is of term {term}, the leader's of term {theirs}." * differs
+        did = f"{node.name} committed entry {index}"
+        if self.cluster.has_messages and index > own.may_commit and heard.last is not None:
+            if index > heard.commit:
+                mechanism = "A follower committed entries that the leader had not committed."
+                evidence = f"{did}, but {leader.node} had sent it a commit index of {heard.commit}."
+                self.report(causes.LOGS_DIVERGE, t, mechanism, evidence + entries)
+                return
+            last = heard.last
+            how = "ended" if heard.fitted else "failed the consistency check"
+            at = last["prev"] + last["entries"] * heard.fitted
+            hints = {
+                how: f"The last append {how} at entry {at}, with commit index {last['commit']}."
+            }
+            evidence = (
+                f"{did}, but the messages of {leader.node} had shown only that the logs "
+                "agree up to "
+                f"entry {max(heard.compared, node.commit)}.{entries}"
+            )
+            self.report(causes.LOGS_DIVERGE, t, UNCOMPARED, evidence, hints)
+        elif differs and index > heard.compared:
+            mechanism = "A follower committed an entry that differs from the leader's."
+            self.report(causes.LOGS_DIVERGE, t, mechanism, f"{did}.{entries}")
+        elif differs and index in heard.offered:
+            evidence = f"{did} after {leader.node} had sent it another one.{entries}"
+            self.report(causes.LOGS_DIVERGE, t, KEPT, evidence)
+
+    def _was_leading(self, node: Node, index: int) -> bool:
+        """Whether a follower may have made a commit as the leader, just before it stepped down."""
+        leader = self.cluster.leaders.get(node.term)
+        replaced = leader is not None and leader.node != node.name and index > leader.log.last
+        return node.stepped_down and not replaced
+
+    def sent_append_ok(self, t: int, node: Node, line: Fields) -> None:
+        """Checks that a follower has on disk what it confirms."""
+        index, term, own = line["index"], line["term"], self._of[node.name]
+        heard, leader = own.terms[term], self.cluster.leaders.get(term)
+        if index <= heard.confirmed or term < node.term or leader is None:
+            return
+        heard.confirmed = index
+        theirs, ours = leader.term_at(index), node.log.term(index)
+        if index <= node.log.snapshot or (ours is not None and theirs in (None, ours)):
+            return
+        did = f"{node.name} confirmed entry {index} to {leader.node}"
+        has = f"its disk had an entry of term {ours} there, and the leader one of term {theirs}"
+        if ours is None:
+            has = f"the log on its disk ended with entry {node.log.last}"
+        if index > max(heard.compared, node.commit):
+            mechanism = "A follower confirmed more entries than it had compared with the leader's."
+            if (
+                not heard.fitted
+                and heard.last
+                and index == heard.last["prev"] + heard.last["entries"]
+            ):
+                mechanism = UNCHECKED
+            evidence = (
+                f"{did}, but {has}. The logs were known to agree only up to {heard.compared}."
+            )
+            self.report(causes.LOGS_DIVERGE, t, mechanism, evidence)
+        elif ours is None:
+            mechanism = "A follower confirmed entries before they were synced to its disk."
+            self.report(causes.NOT_ON_DISK, t, mechanism, f"{did}, but {has}.")
+        else:
+            self.report(causes.LOGS_DIVERGE, t, KEPT, f"{did}, but {has}.")
+
+    def sent_append_no(self, t: int, node: Node, line: Fields) -> None:
+        """Checks that a follower still has what it has confirmed."""
+        confirmed = self._of[node.name].terms[line["term"]].confirmed
+        if max(node.commit, node.log.snapshot) < line["prev"] <= confirmed:
+            self.report(
+                causes.LOGS_DIVERGE,
+                t,
+                "A follower removed entries that agreed with the leader's.",
+                f"{node.name} rejected an append after entry {line['prev']}, although it had "
+                f"confirmed entry {confirmed} in the same term and had not restarted.",
+            )
+
+    def on_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Checks the entries that a node writes, and those that it removes."""
+        own, first, runs = self._of[node.name], line["from"], line["log"]
+        last = runs[-1][1] if runs else first - 1
+        stale, own.stale, own.unsaved = own.stale, None, False
+        writer = self.cluster.leaders.get(runs[-1][2]) if runs else None
+        if (
+            stale
+            and writer
+            and writer.node != node.name
+            and last == stale["prev"] + stale["entries"]
+        ):
+            self.report(
+                causes.LOGS_DIVERGE,
+                t,
+                "A follower accepted entries from the leader of an earlier term.",
+                f"{node.name} was in term {node.term} and wrote {span(first, last)}, which "
+                f"{stale['from']} had sent in term {stale['term']}.",
+            )
+        if last < node.log.last:
+            self._shortened(t, node, line, last)
+        if runs:
+            self._continues(t, node, first, runs[0][2])
+
+    def _shortened(self, t: int, node: Node, line: Fields, last: int) -> None:
+        log, leader = node.log, self.cluster.leaders.get(node.term)
+        conflict = any(log.term(end) not in (None, term) for _, end, term in line["log"])
+        if conflict or leader is None or leader.term_at(last + 1) != log.term(last + 1):
+            return
+        how = f"wrote {span(line['from'], last)} again, which it already had,"
+        if not line["log"]:
+            how = (
+                f"installed the snapshot up to entry {last}"
+                if last == log.snapshot
+                else "cut its log"
+            )
+        self.report(
+            causes.LOGS_DIVERGE,
+            t,
+            "A follower removed entries that agreed with the leader's.",
+            f"{node.name} {how} and removed {span(last + 1, log.last)}. No entry conflicted with "
+            f"the log of {leader.node}.",
+        )
+
+    def _continues(self, t: int, node: Node, first: int, term: int) -> None:
+        """Checks that new entries follow the same entry as on the node that wrote them first."""
+        _, theirs, writer = self.cluster.entries.get((first, term), ("", None, ""))
+        ours = node.log.term(first - 1)
+        if ours is None or theirs is None or ours == theirs:
+            return
+        mechanism = "A follower appended entries after an entry that differs from the leader's."
+        if self.cluster.has_messages:
+            offered = self._of[node.name].terms[node.term].offered
+            mechanism = KEPT if first - 1 in offered else UNCHECKED
+        self.report(
+            causes.LOGS_DIVERGE,
+            t,
+            mechanism,
+            f"{node.name} wrote entry {first} of term {term} after an entry of term {ours}. On "
+            f"{writer}, it follows an entry of term {theirs}.",
+        )

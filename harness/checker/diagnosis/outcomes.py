@@ -1,0 +1,226 @@
+"""Explains wrong results of a cluster that has replicated its log correctly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+from harness.checker.diagnosis.requests import Requests
+from harness.checker.diagnosis.rule import STEP_NS, Breach, names
+from harness.checker.diagnosis.states import States
+from harness.checker.explain.circumstances import culprit_of, end_of, named_by, role_at
+from harness.core import causes, findings
+from harness.core.operations import MISMATCH, READS, Operation, Outcome
+from harness.core.verdict import Anomaly
+
+TWICE = (
+    *(findings.SURPLUS, findings.TOO_MANY_INCREMENTS, findings.DUPLICATE_ELEMENT),
+    *(findings.DUPLICATE, findings.DELIVERED_TWICE),
+)
+"""Findings that occur when a request takes effect twice."""
+
+AGAIN = "The state machine did not recognise a repeated request of a session, and applied it again."
+
+
+class Outcomes:
+    """Compares the operations of an anomaly with the committed entries."""
+
+    def __init__(self, requests: Requests, states: States, anomaly: Anomaly, until_ns: int) -> None:
+        requests.catch_up()
+        self._requests, self._states, self._anomaly = requests, states, anomaly
+        self._record, self._cluster = requests.record, requests.cluster
+        self._named = named_by(self._record, anomaly)
+        self._culprit = culprit_of(self._record, anomaly)
+        named = {it.index for it in self._named}
+        self._writes = [
+            it
+            for it in self._record.history.operations
+            if it.call.f not in READS and it.start <= until_ns
+        ]
+        own = (it for it in self._writes if anomaly.key in (None, it.call.key))
+        self._changes = sorted(own, key=lambda it: (it.index not in named, -it.start))
+        """The writes to the anomaly's key. Those that it names come first, then the latest ones."""
+
+    def explain(self) -> Breach | None:
+        """The cause, if one is evident."""
+        rules = (self._refused, self._twice, self._uncommitted, self._changed_again, self._computed)
+        return next((breach for rule in rules for breach in rule()), None)
+
+    def _refused(self) -> Iterator[Breach]:
+        """A write was definitely refused, but its entry is committed."""
+        requests = self._requests
+        # A request with several answers was sent again, and another attempt may be in the log.
+        refusals = [
+            (t, node, line, index)
+            for content, answers in requests.answers.items()
+            for t, node, line in (answers if len(answers) == 1 or not requests.has_sessions else ())
+            if line["definite"] and not line["index"]
+            for index in requests.indexes.get(content, ())
+        ]
+        positions = {it.position for it in self._writes}
+        for write in self._changes if refusals else ():
+            if write.outcome is not Outcome.FAIL or not (
+                requests.has_sessions or write in self._named
+            ):
+                continue
+            for t, node, line, index in refusals:
+                own = (node, line["error"]) == (write.node, write.error) and index not in positions
+                if (
+                    own
+                    and write.start <= min(t, self._cluster.commits[index].t)
+                    and t <= end_of(write)
+                ):
+                    yield Breach(
+                        causes.REFUSED_BUT_APPLIED,
+                        t,
+                        "A node reported a write as definitely failed although it could "
+                        "still be committed.",
+                        f"{node} refused “{write.words()}” ({write.error}), but the write was "
+                        f"committed as entry {index}.{self._way_of(write, index, t)}",
+                    )
+
+    def _forwards(self, write: Operation, content: str) -> list[tuple[int, str, int, str]]:
+        found = self._requests.forwards.get(content, ())
+        return [it for it in found if it[1] == write.node and write.start <= it[0] <= end_of(write)]
+
+    def _way_of(self, write: Operation, index: int, t: int) -> str:
+        """A sentence about how a write that was refused at time ``t`` had got into the log."""
+        node = write.node or ""
+        leader = self._cluster.leaders.get(self._cluster.commits[index].term)
+        if leader is not None and leader.node == node:
+            role = role_at(self._record, node, t + STEP_NS)
+            then = ", and refused it when it stepped down" * bool(role and role.role != "leader")
+            return f" {node} had appended it as the leader{then}."
+        forwards = self._forwards(write, self._cluster.committed_sum(index))
+        leaders = names({it[3] for it in forwards})
+        return f" {node} had forwarded it to {leaders} before." if forwards else ""
+
+    def _repeated(self) -> Iterator[tuple[Operation, str, int, int]]:
+        """Each write whose request is in two committed entries, its checksum and the entries."""
+        positions = {it.position for it in self._changes}
+        unknown = {it.call for it in self._changes if it.outcome is Outcome.INFO}
+        for write in self._changes:
+            content = self._cluster.committed_sum(write.position or 0)
+            indexes = self._requests.indexes.get(content, [])
+            if not self._requests.has_sessions:  # Other operations can have the same request.
+                indexes = [
+                    it
+                    for it in (() if write.call in unknown else indexes)
+                    if it == write.position
+                    or (it not in positions and self._cluster.commits[it].t >= write.start)
+                ]
+            for first, second in pairwise(indexes):
+                yield write, content, first, second
+
+    def _twice(self) -> Iterator[Breach]:
+        """A request is in the log twice, and both entries took effect."""
+        for write, content, first, second in self._repeated():
+            changed = self._states.changed_by(second)
+            if changed is None:
+                changed = self._anomaly.kind in TWICE or write.position == second
+                changed = changed or self._was_read(write, first, second)
+            if changed:
+                mechanism, how = self._how_twice(write, content, first, second)
+                evidence = (
+                    f"“{write.words()}” was committed as entry {second}, and before as entry "
+                    f"{first}. {how}"
+                )
+                yield Breach(
+                    causes.APPLIED_TWICE, self._cluster.commits[second].t, mechanism, evidence
+                )
+
+    def _was_read(self, write: Operation, first: int, second: int) -> bool:
+        """Whether the wrong read returned a value that was replaced between its two entries."""
+        read = self._culprit
+        if read is None or read.result != _value(write) or (read.position or 0) < second:
+            return False
+        return any(first < (it.position or 0) < second for it in self._changes)
+
+    def _how_twice(
+        self, write: Operation, content: str, first: int, second: int
+    ) -> tuple[str, str]:
+        """The mechanism, and a sentence about the way of the second copy."""
+        if self._requests.has_sessions:
+            between = [it for it in self._writes if first < (it.position or 0) < second]
+            if write.error == MISMATCH and write.position == first:
+                return AGAIN, "The first entry had failed, and the client got this error."
+            if any(it.process == write.process for it in between):
+                return AGAIN, "In between, a later request of the same client had been applied."
+            return AGAIN, f"The number of other writes in between is {len(between):,}."
+        forwards = self._forwards(write, content)
+        leaders = names({it[3] for it in forwards})
+        if len(forwards) > 1:
+            return (
+                "A follower forwarded a write again although it could already be in the log.",
+                f"It has no session, and {write.node} had forwarded it {len(forwards)} "
+                f"times, to {leaders}.",
+            )
+        if forwards and len(self._requests.arrivals[forwards[0][1:3]]) > 1:
+            return (
+                "A leader appended a forwarded write again when the network duplicated it.",
+                f"{write.node} had forwarded it once, and it reached {leaders} more than once.",
+            )
+        return "A node appended one write to the log twice.", "Its client had sent it only once."
+
+    def _changed_again(self) -> Iterator[Breach]:
+        """A repeated request changed the state, but its client got no answer."""
+        known = {it.position for it in self._writes}
+        for indexes in self._requests.indexes.values() if self._requests.has_sessions else ():
+            for first, second in pairwise(indexes):
+                if known.isdisjoint(indexes) and self._states.changed_by(second):
+                    evidence = (
+                        f"entry {second} changed the state, although it repeats entry {first}."
+                    )
+                    yield Breach(
+                        causes.APPLIED_TWICE, self._cluster.commits[second].t, AGAIN, evidence
+                    )
+
+    def _uncommitted(self) -> Iterator[Breach]:
+        """A read returned the value of a write that its node had not applied."""
+        for read in (it for it in self._named if it.call.f in READS and it.position is not None):
+            several = isinstance(read.result, tuple)
+            kinds = ("append", "add") if several else ("write", "put", "cas")
+            for value in read.result[-3:] if isinstance(read.result, tuple) else (read.result,):
+                writes = [
+                    it
+                    for it in self._changes
+                    if it.call.f in kinds
+                    and _value(it) == value
+                    and it.start < end_of(read)
+                    and it.error != MISMATCH
+                ]
+                if writes and all((it.position or 0) > (read.position or 0) for it in writes):
+                    yield Breach(
+                        causes.UNCOMMITTED_READ,
+                        end_of(read),
+                        "A read returned a write that the node had not yet committed and applied.",
+                        f"{read.node} had applied entry {read.position} and returned the value of "
+                        f"“{writes[0].words()}”, which is entry {writes[0].position}.",
+                    )
+
+    def _computed(self) -> Iterator[Breach]:
+        """All writes to the key are in the log once, and the node had applied them."""
+        culprit = self._culprit
+        if culprit is None or any(it.position is None for it in self._named):
+            return
+        writes = [it for it in self._named if it.index != culprit.index and it.call.f not in READS]
+        before = [it for it in writes if (it.position or 0) <= (culprit.position or 0)]
+        unknown = any(it.outcome is Outcome.INFO for it in self._changes)
+        again = any(self._states.changed_by(it[3]) is not False for it in self._repeated())
+        if before and not unknown and not again:
+            last = max(before, key=lambda it: it.position or 0)
+            yield Breach(
+                causes.WRONG_RESULT,
+                end_of(culprit),
+                "The log was replicated correctly, but the state machine or a cache gave a "
+                "wrong result.",
+                f"{culprit.node} answered “{culprit.words()[:60]}” from its state after entry "
+                f"{culprit.position}. It had applied “{last.words()}” as entry {last.position}, "
+                "and the states of all nodes agree.",
+            )
+
+
+def _value(write: Operation) -> object:
+    """The value that a write stores."""
+    value = write.call.value
+    return value[-1] if write.call.f == "cas" and isinstance(value, tuple) else value

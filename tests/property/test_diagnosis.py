@@ -1,0 +1,86 @@
+"""Tests the diagnosis with the traces of whole nodes, to which events happen in any order."""
+
+from __future__ import annotations
+
+import random
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.checker.diagnosis import diagnose
+from harness.core import causes, findings
+from harness.core.units import MILLISECOND
+from tests.datadriven.chaos import Chaos
+from tests.datadriven.world import Breach
+from tests.property.test_raft import drawn
+from tests.unit.check.diagnoses import diagnosed, lines_of
+
+ERROR_NS = 20 * MILLISECOND
+
+
+@pytest.fixture(autouse=True)
+def _no_line_is_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lets an exception in a rule fail the test. Otherwise it would end the diagnosis silently."""
+    monkeypatch.setattr(diagnose, "DAMAGE", ())
+
+
+def traces(
+    seed: int, *bugs: str, members: bool = False, events: int = 1_500
+) -> list[dict[str, Any]]:
+    chaos = Chaos(3 + seed % 3, bugs, seed, members=members)
+    with suppress(Breach):
+        chaos.play(drawn(seed, events))
+    return lines_of(chaos.world)
+
+
+def check_correct_nodes(seed: int, folder: Path) -> None:
+    lines = traces(seed, members=seed % 2 == 1)
+    assert any(line["e"] == "commit" for line in lines)
+    assert diagnosed(folder, lines) is None
+    assert diagnosed(folder, [line for line in lines if line["e"] != "message"]) is None
+    rng = random.Random(seed)
+    offsets = {
+        name: rng.randint(-ERROR_NS, ERROR_NS) for name in sorted({it["node"] for it in lines})
+    }
+    shifted = [{**it, "t": it["t"] + ERROR_NS + offsets[it["node"]]} for it in lines]
+    assert diagnosed(folder, shifted, ERROR_NS) is None
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_correct_nodes_break_no_rule(seed: int, tmp_path: Path) -> None:
+    check_correct_nodes(seed, tmp_path)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(6, 150))
+def test_correct_nodes_break_no_rule_in_many_runs(seed: int, tmp_path: Path) -> None:
+    check_correct_nodes(seed, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("bug", "seed", "cause", "word"),
+    [
+        ("early-ack", 0, causes.UNREPLICATED, "before it had committed"),
+        ("quorum-off-by-one", 1, findings.LEADER_WITHOUT_A_MAJORITY, "quorum is wrong"),
+        ("commit-earlier-term", 2, causes.LOGS_DIVERGE, "earlier term"),
+        ("vote-not-persisted", 0, findings.VOTE_CHANGED, "not saved"),
+        ("truncates-on-stale-append", 3, causes.LOGS_DIVERGE, "removed entries"),
+        ("truncates-on-stale-append", 4, causes.LOGS_DIVERGE, "removed entries"),
+        ("no-step-down", 2, findings.LEADER_WITHOUT_A_MAJORITY, "step down"),
+        ("vote-behind-log", 2, causes.LOGS_DIVERGE, "voted"),
+        ("vote-forgotten", 2, findings.VOTE_CHANGED, "running"),
+        ("two-changes-at-once", 1, causes.UNSAFE_CHANGE, "previous change"),
+        ("snapshot-drops-sessions", 0, findings.DIFFERENT_STATES_AT_ONE_INDEX, "0 sessions"),
+        ("snapshot-off-by-one", 2, findings.DIFFERENT_STATES_AT_ONE_INDEX, "its index"),
+    ],
+)
+def test_the_first_broken_rule_is_that_of_the_bug(
+    bug: str, seed: int, cause: str, word: str, tmp_path: Path
+) -> None:
+    """Several rules share the id of a cause, so ``word`` identifies the rule."""
+    members = bug == "two-changes-at-once"
+    found = diagnosed(tmp_path, traces(seed, bug, members=members))
+    assert found is not None
+    assert (found.cause, word in found.words) == (cause, True), found.words

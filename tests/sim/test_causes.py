@@ -1,0 +1,82 @@
+"""Tests the causes of simulated runs whose violation is in the clients' answers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.checker.explain.causes import causes, root_cause
+from harness.core import causes as ids
+from harness.core.plan import RunSpec
+from harness.core.run import RunRecord
+from harness.core.verdict import gravest
+from harness.runs.execute import run_quietly
+from harness.runs.prepare import prepare
+
+
+def failed(
+    folder: Path, bug: str, nemesis: str, workload: str, seed: int, *options: str
+) -> RunRecord:
+    spec = RunSpec(
+        runtime="sim",
+        nodes=3,
+        bugs=(bug,),
+        nemeses=tuple(nemesis.split(",")),
+        workload=workload,
+        options=options,
+        intensity="brutal",
+        time_limit_s=6.0,
+        seed=seed,
+    )
+    return run_quietly(prepare(spec), folder)
+
+
+def words(record: RunRecord) -> str:
+    worst = gravest(record.results)
+    assert worst is not None
+    return " ".join(causes(record, worst[1]))
+
+
+@pytest.mark.parametrize(
+    ("bug", "nemesis", "workload", "seed", "cause", "word"),
+    [
+        ("local-read-leader", "partition:leader", "register", 1, ids.OLD_LEADER, "confirming"),
+        ("local-read-follower", "partition", "register", 1, ids.LAGGING_FOLLOWER, "without a read"),
+        (
+            "read-before-applied",
+            "reorder,slow",
+            "append",
+            6,
+            ids.LAGGING_FOLLOWER,
+            "before it had applied",
+        ),
+        ("retry-applied-twice", "churn", "append", 1, ids.APPLIED_TWICE, "session"),
+        (
+            "fails-then-commits",
+            "churn:message,transfer",
+            "append",
+            1,
+            ids.REFUSED_BUT_APPLIED,
+            "stepped down",
+        ),
+        ("element-once", "kill", "append", 1, ids.WRONG_RESULT, "state machine"),
+    ],
+)
+def test_the_cause_is_that_of_the_bug(
+    bug: str, nemesis: str, workload: str, seed: int, cause: str, word: str, tmp_path: Path
+) -> None:
+    record = failed(tmp_path, bug, nemesis, workload, seed)
+    assert (root_cause(record), word in words(record)) == (cause, True), words(record)
+
+
+def test_a_duplicated_forward(tmp_path: Path) -> None:
+    record = failed(tmp_path, "forward-taken-twice", "duplicate", "append", 1, "sessions=no")
+    assert root_cause(record) == ids.APPLIED_TWICE and "network" in words(record)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_stale_reads_have_a_cause_without_traces_and_leaders(seed: int, tmp_path: Path) -> None:
+    record = failed(tmp_path, "local-read-follower", "partition", "register", seed)
+    assert "The answer came from" in words(replace(record, traces={}, roles=()))

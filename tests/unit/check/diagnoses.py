@@ -1,0 +1,52 @@
+"""Runs that consist of given traces, for the tests of the diagnosis."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from harness.checker.diagnosis.diagnose import Diagnosis, diagnose
+from harness.core import findings
+from harness.core.machine_clocks import ClockReading, MachineClock
+from harness.core.operations import History
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly
+from tests.datadriven.world import World
+from tests.unit.check.make import write_traces
+from tests.unit.reports import records
+
+END = 10**15
+LOSS = Anomaly(findings.LOST_WRITE, "A write is lost.", at_ns=END)
+
+
+def run_of(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) -> RunRecord:
+    """A run without operations and faults. ``error_ns`` is the error of each node's clock."""
+    traces = write_traces(folder, sorted(lines, key=lambda line: line["t"]))
+    clock = MachineClock([ClockReading(END - error_ns, END + error_ns, END, final=True)])
+    return replace(
+        records.valid(),
+        plan=replace(records.PLAN, nodes=tuple(sorted(traces))),
+        history=History(()),
+        faults=(),
+        results=(),
+        roles=(),
+        traces=traces,
+        machine_clocks=dict.fromkeys(traces, clock) if error_ns else {},
+    )
+
+
+def diagnosed(
+    folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0
+) -> Diagnosis | None:
+    """The cause of a violation that comes after all lines."""
+    return diagnose(run_of(folder, lines, error_ns), LOSS)
+
+
+def lines_of(world: World) -> list[dict[str, Any]]:
+    """The lines of all traces of a cluster in memory."""
+    return [
+        json.loads(row) for file in world.traces.values() for row in file.getvalue().splitlines()
+    ]
