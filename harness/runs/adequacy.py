@@ -99,13 +99,13 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
             "be lost. The client must return None if a key has no value"
         )
     asked = record.plan.spec.nemeses if record.plan else ()
-    faults = [fault for fault in record.faults if not fault.is_too_late]
+    # The end of the load often stops a fault. That counts only if its nemesis had no other.
+    in_time = {fault.kind for fault in record.faults if not fault.is_too_late}
+    faults = [it for it in record.faults if not (it.is_too_late and it.kind in in_time)]
     seen = {fault.kind for fault in faults}
     for name in asked:
-        if (kind := name.partition(":")[0]) not in seen:
-            errors = (it.error for it in record.faults if it.kind == kind and it.error)
-            why = next(errors, "the load was too short").removeprefix("not injected: ")
-            yield f"no {name} fault was injected, because {why}"
+        if name.partition(":")[0] not in seen:
+            yield f"no {name} fault was injected, because the load was too short"
     doubts = {
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
         for fault in faults
