@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median
+from typing import TypeAlias
 
 from harness.core.novelty import Origin, Tested
 from harness.core.plan import RunSpec
@@ -13,6 +14,17 @@ from harness.core.verdict import ExitCode
 
 Z95 = 1.959963984540054
 """The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
+
+State: TypeAlias = tuple[str | int, ...]
+"""A state of a cluster. Its first item is the group of states to which it belongs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """How often a run reached each state, and the run's cost in lines of a trace."""
+
+    states: Mapping[State, int]
+    work: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +56,7 @@ class RunSummary:
             repeated. Empty if the run was not repeated.
         packed: the packed folder of the run (:func:`harness.store.results.pack`). Empty if it is
             not needed.
+        coverage: the states that the run reached. Only guided search determines them.
     """
 
     spec: RunSpec
@@ -64,6 +77,7 @@ class RunSummary:
     shape: str = ""
     before: str = ""
     packed: bytes = b""
+    coverage: Coverage | None = None
 
 
 @dataclass(frozen=True, slots=True)

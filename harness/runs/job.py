@@ -17,6 +17,7 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import HasLimits
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict, gravest
+from harness.runs.coverage import coverage
 from harness.runs.execute import run_quietly
 from harness.runs.prepare import prepare
 from harness.runs.shrink import Trials, first_failure, first_violation, search, violations
@@ -111,6 +112,15 @@ class Job:
         This is called before the folder is removed.
         """
         return tried
+
+
+@dataclass(frozen=True, slots=True)
+class GuidedJob(Job):
+    """Makes a run of a guided search. The summary includes the states that the run reached."""
+
+    def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Adds the states."""
+        return replace(tried, coverage=coverage(record))
 
 
 SHRUNK_EACH = 3

@@ -29,13 +29,16 @@ def cores() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-def campaign(specs: Iterable[RunSpec], attempt: AnyJob, jobs: int = 0) -> Generator[RunSummary]:
+def campaign(
+    specs: Iterable[RunSpec | None], attempt: AnyJob, jobs: int = 0
+) -> Generator[RunSummary]:
     """Makes a run of each spec, and yields the summaries in the order of ``specs``.
 
     If the caller closes the generator, running jobs are killed. This is safe because jobs in other
     processes are simulations, which touch nothing outside their process.
 
     Args:
+        specs: None means that the next spec depends on a summary that was not yielded yet.
         jobs: the number of processes. 0 means one for each core. 1 means that this process makes
             the runs.
 
@@ -44,7 +47,7 @@ def campaign(specs: Iterable[RunSpec], attempt: AnyJob, jobs: int = 0) -> Genera
     """
     jobs = jobs or cores()
     if jobs == 1:
-        for tried in map(attempt, specs):
+        for tried in map(attempt, filter(None, specs)):
             if tried.interrupted:
                 raise KeyboardInterrupt
             yield tried
@@ -57,8 +60,9 @@ def campaign(specs: Iterable[RunSpec], attempt: AnyJob, jobs: int = 0) -> Genera
     try:
         pending: deque[Future[RunSummary]] = deque()
         for spec in specs:
-            pending.append(pool.submit(attempt, spec))
-            if len(pending) > jobs * AHEAD:
+            if spec is not None:
+                pending.append(pool.submit(attempt, spec))
+            if spec is None or len(pending) > jobs * AHEAD:
                 yield pending.popleft().result()
         while pending:
             yield pending.popleft().result()

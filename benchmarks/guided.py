@@ -1,0 +1,106 @@
+"""Compares ``--guided`` with ``--swarm``: processor seconds until a seeded bug is found.
+
+    python -m benchmarks.guided 13 14 17 19 30
+
+Each trial is one search with ``--nemesis all --time-limit 8`` and its own seeds. It ends at the
+first violation, or when its budget is used. The time includes everything that the search does.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
+from itertools import count, product
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+import click
+
+from harness.core.campaign import RunSummary
+from harness.core.plan import RunSpec
+from harness.core.verdict import ExitCode
+from harness.runs.guided import GuidedSearch
+from harness.runs.job import GuidedJob, Job
+from harness.runs.prepare import prepare
+from harness.runs.seeded_bugs import wanted_bugs
+from harness.runs.swarm import swarm
+from harness.runs.worker_pool import cores
+
+METHODS = ("swarm", "guided", "blind")
+"""``blind`` is the guided search without any states. It shows how much the states help."""
+SEEDS_APART = 100_000
+
+
+def search(bug: str, method: str, seed: int, budget_s: float) -> float:
+    """The processor seconds until the first violation. Infinite if the budget was too small."""
+    spec = RunSpec(runtime="sim", nemeses=("all",), time_limit_s=8, bugs=(bug,), seed=seed)
+    spec = prepare(spec).plan.spec
+    done: list[RunSummary] = []
+    specs: Iterator[RunSpec | None] = GuidedSearch(spec).specs(sys.maxsize, done)
+    if method == "swarm":
+        specs = (swarm(replace(spec, seed=it)) for it in count(seed))
+    began = time.process_time()
+    with TemporaryDirectory(prefix="harness-") as scratch:
+        job = (GuidedJob if method == "guided" else Job)(Path(scratch))
+        for one in filter(None, specs):
+            done.append(job(one))
+            if (took_s := time.process_time() - began) > budget_s:
+                break
+            if done[-1].exit_code is ExitCode.VIOLATION:
+                return took_s
+    return math.inf
+
+
+def interval(times: Sequence[float]) -> tuple[float, float]:
+    """The 95 % confidence interval of the median, from the binomial distribution."""
+    ordered, n = sorted(times), len(times)
+    tails = (sum(math.comb(n, it) for it in range(k + 1)) / 2**n for k in range(n))
+    outside = sum(it <= 0.025 for it in tails)
+    return (ordered[outside - 1], ordered[-outside]) if outside else (0, math.inf)
+
+
+def cell(times: Sequence[float], budget_s: float) -> str:
+    """The median, its interval, and the number of trials that found the bug."""
+    middle, low, high = (
+        f"{it:.1f}" if it < math.inf else f">{budget_s:g}"
+        for it in (median(times), *interval(times))
+    )
+    return f"{middle} s ({low}–{high}), {sum(it < math.inf for it in times)}/{len(times)}"
+
+
+@click.command(help=__doc__)
+@click.argument("bugs", nargs=-1, required=True)
+@click.option("--trials", default=20, help="The number of searches for each bug and method.")
+@click.option("--budget", "budget_s", default=30.0, help="Processor seconds for each search.")
+@click.option("--seed", default=1, help="The first seed of the first trial.")
+@click.option(
+    "--method", "methods", multiple=True, type=click.Choice(METHODS), default=METHODS[:2]
+)
+def main(
+    bugs: tuple[str, ...], trials: int, budget_s: float, seed: int, methods: tuple[str, ...]
+) -> None:
+    seeds = [seed + SEEDS_APART * number for number in range(trials)]
+    names = wanted_bugs(bugs)
+    ratios = []
+    click.echo(f"| bug | {' | '.join(methods)} | {methods[0]} / {methods[-1]} |")
+    with ProcessPoolExecutor(cores()) as pool:
+        # The methods take turns, so that a change of the machine's speed affects all of them.
+        searches = {key: pool.submit(search, key[0], key[2], key[1], budget_s)
+                    for key in product(names, seeds, methods)}  # fmt: skip
+        for bug in names:
+            times = [[searches[bug, it, method].result() for it in seeds] for method in methods]
+            # A median beyond the budget counts against the last method.
+            ratios.append(min(median(times[0]), budget_s) / median(times[-1]))
+            least = ">" if median(times[0]) == math.inf else ""
+            cells = " | ".join(cell(it, budget_s) for it in times)
+            click.echo(f"| {bug} | {cells} | {least}{ratios[-1]:.1f} |")
+    click.echo(f"median over the bugs: {median(ratios):.1f}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,138 @@
+"""Guided search: keeps the runs that reach rare states, and varies them (docs/simulation.md).
+
+For each state, the search keeps the run that reached it most often for its work. To make a new run,
+it chooses a rare state, and changes some options of the run that it has kept for this state. So
+each run is an ordinary one, which its own command repeats.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import count
+
+from harness.core.campaign import RunSummary, State
+from harness.core.plan import RunSpec
+from harness.core.rng import derive
+from harness.runs import plugins
+from harness.runs.swarm import swarm
+
+FIRST_RUNS = 8
+"""The number of runs before the first variation."""
+NEW_SHARE = 0.2
+"""The share of the later runs that are not variations."""
+NEMESES = (2, 3, 4, 5)
+"""A run that is not a variation has one of these numbers of nemeses."""
+MOST_NEMESES = 6
+SETTINGS = ("nodes", "rate", "concurrency", "burst", "election_timeout_ms", "intensity")
+MOST_AT_ONCE = 64
+"""The most runs that take place at the same time."""
+
+
+class GuidedSearch:
+    """Chooses each run from the results of the earlier ones.
+
+    The runs depend only on the options and the seed, and not on the number of cores.
+
+    Attributes:
+        reached: for each state, the number of runs that reached it.
+    """
+
+    def __init__(self, spec: RunSpec) -> None:
+        self.reached: Counter[State] = Counter()
+        self._spec = spec
+        self._rng = derive(spec.seed, "guided")
+        self._seeds = count(spec.seed)
+        self._kept: dict[State, tuple[float, RunSpec]] = {}
+        self._tried: Counter[str] = Counter()
+
+    def specs(self, runs: int, done: Sequence[RunSummary]) -> Iterator[RunSpec | None]:
+        """Yields the options of each run, or None if the search needs another result first.
+
+        The caller appends the result of each run to ``done``, in the order of the runs.
+        """
+        made: set[RunSpec] = set()
+        learned = 0
+        for number in range(runs):
+            # The latest runs are ignored even if they have ended, because that depends on chance.
+            while learned < number - min(MOST_AT_ONCE, 2 + number // 16):
+                if learned < len(done):
+                    self._learn(done[learned])
+                    learned += 1
+                else:
+                    yield None
+            new = number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE
+            spec = self._new() if new else self._varied(self._promising())
+            if spec in made:
+                spec = replace(spec, seed=next(self._seeds))
+            made.add(spec)
+            self._tried.update(plugins.variant_of(it)[0] for it in spec.nemeses)
+            yield spec
+
+    def _learn(self, run: RunSummary) -> None:
+        if run.coverage is None:
+            return
+        self.reached.update(run.coverage.states.keys())
+        for state, times in run.coverage.states.items():
+            score = times / run.coverage.work
+            if state not in self._kept or score > self._kept[state][0]:
+                self._kept[state] = score, run.spec
+
+    def _promising(self) -> RunSpec:
+        """A kept run. Each group of states has the same chance, and rare states are preferred."""
+        groups: dict[object, list[State]] = defaultdict(list)
+        for state in self._kept:
+            groups[state[0]].append(state)
+        states = self._rng.choice([*groups.values()])
+        (state,) = self._rng.choices(states, [1 / self.reached[it] for it in states])
+        return self._kept[state][1]
+
+    def _drawn(self) -> RunSpec:
+        return swarm(replace(self._spec, seed=next(self._seeds)))
+
+    def _new(self) -> RunSpec:
+        """A small run with dense faults, because such a run reaches the most states in a second."""
+        rng, drawn = self._rng, self._drawn()
+        # The nemeses take turns, so that a short search has them all.
+        turns = sorted(
+            self._spec.nemeses, key=lambda it: (self._tried[plugins.variant_of(it)[0]], rng.random())
+        )
+        return replace(
+            drawn,
+            nodes=drawn.nodes if drawn.names else rng.choice((3, 3, 3, 4, 5)),
+            rate=rng.choice((20.0, 20.0, 50.0)),
+            election_timeout_ms=rng.choice(((100, 150), (100, 300))),
+            intensity="brutal",
+            nemeses=tuple(sorted(turns[: rng.choice(NEMESES)])),
+        )
+
+    def _varied(self, kept: RunSpec) -> RunSpec:
+        """A run that differs from ``kept`` in its workload and in one or two other ways."""
+        rng, drawn = self._rng, self._drawn()
+        spec = replace(kept, workload=drawn.workload)
+        for _ in range(rng.randint(1, 2)):
+            match rng.choice(("seed", "setting", "options", "add", "add", "remove", "mix")):
+                case "seed":
+                    spec = replace(spec, seed=drawn.seed)
+                case "setting":
+                    name = rng.choice(SETTINGS)
+                    spec = replace(spec, **{name: getattr(drawn, name)})
+                case "options":
+                    spec = replace(spec, options=drawn.options)
+                case "add":
+                    spec = self._with(spec, self._spec.nemeses)
+                case "remove" if len(spec.nemeses) > 1:
+                    rest = rng.sample(spec.nemeses, len(spec.nemeses) - 1)
+                    spec = replace(spec, nemeses=tuple(sorted(rest)))
+                case "mix":
+                    spec = self._with(spec, self._promising().nemeses)
+        return spec
+
+    def _with(self, spec: RunSpec, nemeses: Sequence[str]) -> RunSpec:
+        """Adds one of these nemeses. If there are too many then, it replaces another one."""
+        others = [it for it in nemeses if it not in spec.nemeses]
+        if not others:
+            return spec
+        rest = self._rng.sample(spec.nemeses, min(len(spec.nemeses), MOST_NEMESES - 1))
+        return replace(spec, nemeses=tuple(sorted((*rest, self._rng.choice(others)))))
