@@ -21,9 +21,14 @@ State: TypeAlias = tuple[str | int, ...]
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """How often a run reached each state, and the run's cost in lines of a trace."""
+    """The states that a run reached.
 
-    states: Mapping[State, int]
+    Attributes:
+        states: for each state, when the run reached it, in milliseconds since the load began.
+        work: an estimate of the run's processor time, without a unit.
+    """
+
+    states: Mapping[State, Sequence[int]]
     work: int
 
 

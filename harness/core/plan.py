@@ -173,6 +173,12 @@ class RunSpec:
         "How quickly faults follow each other.",
         choices=("calm", "normal", "brutal"),
     )
+    branches: tuple[str, ...] = _named(
+        (),
+        "--branch",
+        "MILLISECONDS:SEED[:NEMESIS]. From this time on, another seed decides the faults, and "
+        "NEMESIS begins. --guided uses this to vary a run.",
+    )
     nodes: int = _field(
         5,
         "--nodes",

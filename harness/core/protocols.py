@@ -15,7 +15,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from math import inf
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol, cast, runtime_checkable
 
 from harness.core.cluster import Cluster, Link, Place, ServerSpec
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
@@ -471,7 +471,8 @@ class FaultContext:
     @property
     def led(self) -> bool:
         """Whether the target can report its leader. If not, :meth:`leader` is only a guess."""
-        return isinstance(self.target, HasLeader)
+        # This runs at every poll for the leader, and isinstance() is slow for a protocol.
+        return getattr(self.target, "statuses", None) is not None
 
     async def leader(self, timeout_s: float = 1.0) -> str | None:
         """The leader of the highest term among the nodes that answer. None if there is none.
@@ -479,7 +480,7 @@ class FaultContext:
         If the target cannot report its leader, this is a guess: the node that clearly sends and
         receives the most packets. If there is none, each fault gets the next node in turn.
         """
-        if not isinstance(self.target, HasLeader):
+        if not self.led:
             packets: Counter[str] = Counter()
             for link, count in self.traffic.items():
                 packets.update(dict.fromkeys(link, count))
@@ -493,9 +494,9 @@ class FaultContext:
 
     async def leading(self, timeout_s: float = 1.0) -> NodeStatus | None:
         """The status that the leader reports. None if there is no leader."""
-        if not isinstance(self.target, HasLeader):
+        if not self.led:
             return None
-        statuses = await self.target.statuses(self.cluster, timeout_s)
+        statuses = await cast(HasLeader, self.target).statuses(self.cluster, timeout_s)
         leaders = [status for status in statuses.values() if status.role == "leader"]
         return max(leaders, key=lambda status: status.term, default=None)
 

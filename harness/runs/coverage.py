@@ -6,7 +6,7 @@ of states is small, and clusters of all sizes reach the same ones.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,43 +16,48 @@ from harness.checker.invariants.checks import FAST_JSON
 from harness.core.campaign import Coverage, State
 from harness.core.run import RunRecord
 from harness.core.traces import TraceDamage, TraceLine, merged
-from harness.store.load import find_traces
+from harness.core.units import MILLISECOND, SECOND
+from harness.store.load import find_traces, load_meta
 
 LINES_FOR_A_CALL = 6
 """A call of a client costs as much processor time as this number of lines of a trace."""
-LINES_FOR_A_SECOND = 200
-"""A second in which nothing happens costs as much as this number of lines."""
+LINES_FOR_A_SECOND = 300
+"""Apart from its trace, a second of one node costs as much as this number of lines."""
+MOST_TIMES = 16
+"""Only the first times at which a run reached a state are kept."""
 
 
 def coverage(record: RunRecord) -> Coverage:
-    """How often a run reached each state, and how much work the run was.
+    """When a run reached each state, and how much work the run was.
 
     The work is estimated from the recorded data, because a measured time would make the search
     differ from machine to machine.
     """
-    states = Counter(_seen_from_outside(record))
-    cluster = _Cluster(states)
+    cluster = _Cluster(load_meta(record.folder).origin_monotonic_ns or 0)
     # The checks report a trace that cannot be read. Here its readable part is enough.
     with suppress(TraceDamage, OSError, LookupError, TypeError, ValueError):
-        cluster.read(merged(find_traces(record.folder), FAST_JSON))
-    calls, seconds = len(record.history.operations), record.duration_ns / 1e9
-    work = cluster.lines + LINES_FOR_A_CALL * calls + round(LINES_FOR_A_SECOND * seconds)
-    return Coverage(dict(states), max(1, work))
+        cluster.read(merged(find_traces(record.folder), FAST_JSON, record.machine_clocks))
+    if not cluster.lines:
+        for state, at_ns in _seen_from_outside(record):
+            cluster.now_ms = at_ns // MILLISECOND
+            cluster.reach(*state)
+    seconds = len(record.plan.nodes if record.plan else ()) * record.duration_ns / SECOND
+    work = LINES_FOR_A_CALL * len(record.history.operations) + round(LINES_FOR_A_SECOND * seconds)
+    return Coverage(dict(cluster.states), max(1, cluster.lines + work))
 
 
-def _seen_from_outside(record: RunRecord) -> Iterator[State]:
-    """States that need no trace: which faults overlapped, and how roles changed during them."""
+def _seen_from_outside(record: RunRecord) -> Iterator[tuple[State, int]]:
+    """The states of a system without traces: overlapping faults, and roles during faults."""
     for fault in record.faults:
         if fault.began_ns is None or not fault.took_effect.holds:
             continue
-        variant = str(fault.resolved.get("how", ""))
-        yield "fault", fault.kind, variant
+        yield ("faults", fault.kind, len(fault.hit)), fault.began_ns
         for other in record.faults:
             if other is not fault and other.in_force(fault.began_ns):
-                yield "overlap", other.kind, fault.kind
+                yield ("faults", fault.kind, other.kind), fault.began_ns
         for span in record.roles:
             if fault.in_force(span.start):
-                yield "role", fault.kind, span.role, span.node in fault.hit
+                yield ("roles", fault.kind, span.role, span.node in fault.hit), span.start
 
 
 @dataclass(slots=True)
@@ -75,14 +80,21 @@ class _Node:
 class _Cluster:
     """Follows the traces of all nodes, and counts the states."""
 
-    def __init__(self, states: Counter[State]) -> None:
-        self.lines = 0
-        self._states = states
+    def __init__(self, origin_ns: int) -> None:
+        self.states: dict[State, list[int]] = defaultdict(list)
+        self.lines = self.now_ms = 0
+        self._origin_ns = origin_ns
         self._nodes: dict[str, _Node] = {}
+
+    def reach(self, *state: str | int) -> None:
+        times = self.states[state]
+        if len(times) < MOST_TIMES:
+            times.append(self.now_ms)
 
     def read(self, lines: Iterable[TraceLine]) -> None:
         for line in lines:
             self.lines += 1
+            self.now_ms = (line.t - self._origin_ns) // MILLISECOND
             node, fields = self._nodes.get(line.node), line.fields
             if line.e == "boot":
                 node = self._nodes[line.node] = _started(line.node, fields)
@@ -100,7 +112,7 @@ class _Cluster:
     def _received(self, node: _Node, message: Mapping[str, Any]) -> None:
         """Counts the order of two kinds of messages, and how the message fits its receiver."""
         kind = message["kind"]
-        self._states["order", node.role, node.heard, kind] += 1
+        self.reach("order", node.role, node.heard, kind)
         node.heard = kind
         term = _compare(message.get("term", node.term), node.term)
         index = message.get("index", message.get("last"))
@@ -108,7 +120,7 @@ class _Cluster:
             index = message["prev"] + message["entries"]
         place = () if index is None else (_compare(index, node.last), index <= node.commit)
         piece = (message["offset"] > 0, message["done"]) if kind == "snapshot" else ()
-        self._states["message", node.role, kind, term, *place, *piece] += 1
+        self.reach("message", node.role, kind, term, *place, *piece)
 
     def _changed(self, node: _Node, event: str) -> None:
         """Counts how a node that has changed compares with the others."""
@@ -117,12 +129,12 @@ class _Cluster:
             if other is not node:
                 terms = _compare(node.term, other.term), _compare(node.last_term, other.last_term)
                 entries = _compare(node.last, other.last)
-                self._states["logs", event, other.role == "leader", *terms, entries] += 1
+                self.reach("logs", event, other.role == "leader", *terms, entries)
         histories = min(3, len({it.last_term for it in nodes}))
-        self._states["cluster", event, histories, node.last > node.commit] += 1
+        self.reach("cluster", event, histories, node.last > node.commit)
         if configs := min(2, len({(it.config, it.voters) for it in nodes}) - 1):
             settled = node.config <= node.commit
-            self._states["members", event, configs, settled, node.votes] += 1
+            self.reach("members", event, configs, settled, node.votes)
 
 
 def _started(name: str, boot: Mapping[str, Any]) -> _Node:

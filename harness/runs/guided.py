@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import count
 
 from harness.core.campaign import RunSummary, State
 from harness.core.plan import RunSpec
 from harness.core.rng import derive
 from harness.runs import plugins
+from harness.runs.branches import Branch, before, last_branch_ms
 from harness.runs.swarm import swarm
 
 FIRST_RUNS = 8
@@ -28,6 +29,20 @@ MOST_NEMESES = 6
 SETTINGS = ("nodes", "rate", "concurrency", "burst", "election_timeout_ms", "intensity")
 MOST_AT_ONCE = 64
 """The most runs that take place at the same time."""
+
+
+import os
+BRANCH_SHARE = float(os.environ.get("BS", 0.7))
+POWER = float(os.environ.get("PW", 2))
+
+
+@dataclass(frozen=True, slots=True)
+class _Kept:
+    """A run that reached a state at these times. A higher score means more often for its work."""
+
+    spec: RunSpec
+    times_ms: Sequence[int]
+    score: float
 
 
 class GuidedSearch:
@@ -44,7 +59,7 @@ class GuidedSearch:
         self._spec = spec
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
-        self._kept: dict[State, tuple[float, RunSpec]] = {}
+        self._kept: dict[State, _Kept] = {}
         self._tried: Counter[str] = Counter()
 
     def specs(self, runs: int, done: Sequence[RunSummary]) -> Iterator[RunSpec | None]:
@@ -75,18 +90,18 @@ class GuidedSearch:
             return
         self.reached.update(run.coverage.states.keys())
         for state, times in run.coverage.states.items():
-            score = times / run.coverage.work
-            if state not in self._kept or score > self._kept[state][0]:
-                self._kept[state] = score, run.spec
+            score = len(times) / run.coverage.work
+            if state not in self._kept or score > self._kept[state].score:
+                self._kept[state] = _Kept(run.spec, times, score)
 
-    def _promising(self) -> RunSpec:
+    def _promising(self) -> _Kept:
         """A kept run. Each group of states has the same chance, and rare states are preferred."""
         groups: dict[object, list[State]] = defaultdict(list)
         for state in self._kept:
             groups[state[0]].append(state)
         states = self._rng.choice([*groups.values()])
-        (state,) = self._rng.choices(states, [1 / self.reached[it] for it in states])
-        return self._kept[state][1]
+        (state,) = self._rng.choices(states, [self.reached[it] ** -POWER for it in states])
+        return self._kept[state]
 
     def _drawn(self) -> RunSpec:
         return swarm(replace(self._spec, seed=next(self._seeds)))
@@ -107,7 +122,23 @@ class GuidedSearch:
             nemeses=tuple(sorted(turns[: rng.choice(NEMESES)])),
         )
 
-    def _varied(self, kept: RunSpec) -> RunSpec:
+    def _varied(self, kept: _Kept) -> RunSpec:
+        rng = self._rng
+        times = [it for it in kept.times_ms if 0 < it <= last_branch_ms(kept.spec)]
+        if not times or rng.random() >= BRANCH_SHARE:
+            return self._changed(replace(kept.spec, branches=()))
+        at_ms = rng.choice(times) + 1
+        if rng.random() < 0.3:
+            at_ms -= rng.randint(0, 100)
+        at_ms = max(1, min(at_ms, last_branch_ms(kept.spec)))
+        spec = before(kept.spec, at_ms)
+        others = [it for it in self._spec.nemeses if it not in spec.nemeses]
+        added = rng.choice(others) if others and len(spec.nemeses) < MOST_NEMESES and rng.random() < 0.7 else ""
+        branch = Branch(at_ms, next(self._seeds), added)
+        nemeses = tuple(sorted(filter(None, (*spec.nemeses, added))))
+        return replace(spec, nemeses=nemeses, branches=(*spec.branches, str(branch)))
+
+    def _changed(self, kept: RunSpec) -> RunSpec:
         """A run that differs from ``kept`` in its workload and in one or two other ways."""
         rng, drawn = self._rng, self._drawn()
         spec = replace(kept, workload=drawn.workload)
@@ -126,7 +157,7 @@ class GuidedSearch:
                     rest = rng.sample(spec.nemeses, len(spec.nemeses) - 1)
                     spec = replace(spec, nemeses=tuple(sorted(rest)))
                 case "mix":
-                    spec = self._with(spec, self._promising().nemeses)
+                    spec = self._with(spec, self._promising().spec.nemeses)
         return spec
 
     def _with(self, spec: RunSpec, nemeses: Sequence[str]) -> RunSpec:

@@ -44,6 +44,7 @@ from harness.engine.scripts import Scripted
 from harness.nemesis.combined import combined
 from harness.nemesis.planner import Family, thinned
 from harness.runs import plugins
+from harness.runs.branches import before, branched
 from harness.runs.other_machines import remote_runtime
 from harness.runs.plugins import variant_of
 from harness.runs.requirements import (
@@ -123,7 +124,7 @@ def prepare_system(spec: RunSpec) -> tuple[RunSpec, Target, Picked]:
     check_isolation(spec, target)
     if remote:  # Finding the nodes may need a connection, so wrong options are reported first.
         named = tuple(it for it in spec.nemeses if it != "all")
-        make_schedule(replace(spec, nemeses=named), make_nemeses(named))
+        make_schedule(replace(spec, nemeses=named, branches=()), make_nemeses(named))
         if spec.workload:
             check_functions(make_workload(spec, target), target)
     picked = as_asked(remote) if remote else pick_runtime(spec.runtime, target)
@@ -293,7 +294,7 @@ def _works(spec: RunSpec, family: str, runtime: Runtime, target: Target) -> bool
     if getattr(nemesis, "by_name_on_real_nodes", False) and not isinstance(runtime, OwnsEventLoop):
         return False
     try:
-        make_schedule(replace(spec, nemeses=(family,)), {family: nemesis})
+        make_schedule(replace(spec, nemeses=(family,), branches=()), {family: nemesis})
     except UsageError:  # it needs more nodes
         return False
     return True
@@ -323,8 +324,10 @@ def make_schedule(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> tuple[FaultS
     Each nemesis has its own random stream, so its random choices do not depend on the others.
 
     Raises:
-        UsageError: a nemesis needs more nodes.
+        UsageError: a nemesis needs more nodes, or a branch is wrong.
     """
+    if spec.branches:
+        return branched(make_schedule(before(spec, 0), nemeses), spec, nemeses)
     load_ns = round(spec.time_limit_s * SECOND)
     variants = dict(map(variant_of, spec.nemeses))
     streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
