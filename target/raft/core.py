@@ -187,7 +187,8 @@ class Raft(State):
         # The sender is in an earlier term. Without an answer it might never learn of this one.
         match message:
             case Append() | InstallSnapshot():
-                self._reject(sender, 0, 0, 0, message.round)
+                # The sender may have restarted and lead this term. Its old round must not count.
+                self._reject(sender, 0, 0, 0, 0)
             case RequestVote():
                 self._answer_vote(sender, self.term, granted=False, pre=message.pre)
             case _:
