@@ -21,7 +21,6 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from harness.core.campaign import RunSummary
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.guided import GuidedSearch
@@ -40,18 +39,18 @@ def search(bug: str, method: str, seed: int, budget_s: float) -> float:
     """The processor seconds until the first violation. Infinite if the budget was too small."""
     spec = RunSpec(runtime="sim", nemeses=("all",), time_limit_s=8, bugs=(bug,), seed=seed)
     spec = prepare(spec).plan.spec
-    done: list[RunSummary] = []
-    specs: Iterator[RunSpec | None] = GuidedSearch(spec).specs(sys.maxsize, done)
+    guided = GuidedSearch(spec, sys.maxsize)
+    specs: Iterator[RunSpec | None] = iter(guided)
     if method == "swarm":
         specs = (swarm(replace(spec, seed=it)) for it in count(seed))
     began = time.process_time()
     with TemporaryDirectory(prefix="harness-") as scratch:
         job = (GuidedJob if method == "guided" else Job)(Path(scratch))
         for one in filter(None, specs):
-            done.append(job(one))
+            guided.done.append(job(one))
             if (took_s := time.process_time() - began) > budget_s:
                 break
-            if done[-1].exit_code is ExitCode.VIOLATION:
+            if guided.done[-1].exit_code is ExitCode.VIOLATION:
                 return took_s
     return math.inf
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:  # pytest loads this file in every project, so it must not imp
 
 MARKER = "nemesis"
 
-_NOT_FOR_ONE_RUN = ("seeds", "test_count", "swarm", "json")
+_NOT_FOR_ONE_RUN = ("seeds", "test_count", "swarm", "guided", "json")
 NO_SYSTEM = (
     "No system given. Add a harness.toml to the folder where pytest starts, or override the "
     "fixture harness_options. For the reference Raft pass target='raft'."

@@ -40,7 +40,7 @@ PLACES = {
 }
 """Maps each option that is not in the table ``[run]`` to its keys, as ``table.key``."""
 
-OF_THE_COMMAND = ("out", "test-count", "swarm", "json")
+OF_THE_COMMAND = ("out", "test-count", "swarm", "guided", "json")
 """Options of ``harness run`` that are not fields of :class:`RunSpec`.
 
 In the file, they are in the table ``[run]``, like most other options.

@@ -15,7 +15,8 @@ from itertools import count
 from harness.core.campaign import RunSummary, State
 from harness.core.plan import RunSpec
 from harness.core.rng import derive
-from harness.runs import plugins
+from harness.core.verdict import ExitCode
+from harness.reports.words import counted
 from harness.runs.branches import Branch, before, last_branch_ms
 from harness.runs.swarm import swarm
 
@@ -50,31 +51,34 @@ class GuidedSearch:
 
     The runs depend only on the options and the seed, and not on the number of cores.
 
+    Iteration yields the options of each run, or None if the search needs another result first.
+
     Attributes:
-        reached: for each state, the number of runs that reached it.
+        done: the results so far. The caller appends each one, in the order of the runs.
     """
 
-    def __init__(self, spec: RunSpec) -> None:
-        self.reached: Counter[State] = Counter()
-        self._spec = spec
+    def __init__(self, spec: RunSpec, runs: int) -> None:
+        self.done: list[RunSummary] = []
+        self._spec, self._runs = spec, runs
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
+        self._learned = self._last_new = 0
+        self._reached: Counter[State] = Counter()
+        """For each state, the number of runs that reached it."""
         self._kept: dict[State, _Kept] = {}
         self._tried: Counter[str] = Counter()
+        """For each nemesis, the number of runs that had it."""
 
-    def specs(self, runs: int, done: Sequence[RunSummary]) -> Iterator[RunSpec | None]:
-        """Yields the options of each run, or None if the search needs another result first.
+    def __len__(self) -> int:
+        return self._runs
 
-        The caller appends the result of each run to ``done``, in the order of the runs.
-        """
+    def __iter__(self) -> Iterator[RunSpec | None]:
         made: set[RunSpec] = set()
-        learned = 0
-        for number in range(runs):
+        for number in range(self._runs):
             # The latest runs are ignored even if they have ended, because that depends on chance.
-            while learned < number - min(MOST_AT_ONCE, 2 + number // 16):
-                if learned < len(done):
-                    self._learn(done[learned])
-                    learned += 1
+            while self._learned < number - min(MOST_AT_ONCE, 2 + number // 16):
+                if self._learned < len(self.done):
+                    self._learn()
                 else:
                     yield None
             new = number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE
@@ -82,17 +86,34 @@ class GuidedSearch:
             if spec in made:
                 spec = replace(spec, seed=next(self._seeds))
             made.add(spec)
-            self._tried.update(plugins.variant_of(it)[0] for it in spec.nemeses)
+            self._tried.update(spec.nemeses)
             yield spec
 
-    def _learn(self, run: RunSummary) -> None:
+    def progress(self) -> str:
+        """How many states the ended search has reached, and whether it still found new ones."""
+        while self._learned < len(self.done):
+            self._learn()
+        if not self._reached:
+            return ""
+        states = counted(len(self._reached), "state")
+        return f"The search reached {states}. The last new one was in run {self._last_new}."
+
+    def _learn(self) -> None:
+        """Takes in the next result."""
+        run = self.done[self._learned]
+        self._learned += 1
         if run.coverage is None:
             return
-        self.reached.update(run.coverage.states.keys())
-        for state, times in run.coverage.states.items():
-            score = len(times) / run.coverage.work
-            if state not in self._kept or score > self._kept[state].score:
-                self._kept[state] = _Kept(run.spec, times, score)
+        if not self._reached.keys() >= run.coverage.states.keys():
+            self._last_new = self._learned
+        self._reached.update(run.coverage.states.keys())
+        self.done[self._learned - 1] = replace(run, coverage=None)  # to save memory
+        # Variations of a run that failed or was inconclusive would mostly end in the same way.
+        if run.exit_code is ExitCode.VALID:
+            for state, times in run.coverage.states.items():
+                score = len(times) / run.coverage.work
+                if state not in self._kept or score > self._kept[state].score:
+                    self._kept[state] = _Kept(run.spec, times, score)
 
     def _promising(self) -> _Kept:
         """A kept run. Each group of states has the same chance, and rare states are preferred."""
@@ -100,7 +121,7 @@ class GuidedSearch:
         for state in self._kept:
             groups[state[0]].append(state)
         states = self._rng.choice([*groups.values()])
-        (state,) = self._rng.choices(states, [self.reached[it] ** -POWER for it in states])
+        (state,) = self._rng.choices(states, [self._reached[it] ** -POWER for it in states])
         return self._kept[state]
 
     def _drawn(self) -> RunSpec:
@@ -111,7 +132,7 @@ class GuidedSearch:
         rng, drawn = self._rng, self._drawn()
         # The nemeses take turns, so that a short search has them all.
         turns = sorted(
-            self._spec.nemeses, key=lambda it: (self._tried[plugins.variant_of(it)[0]], rng.random())
+            self._spec.nemeses, key=lambda it: (self._tried[it], rng.random())
         )
         return replace(
             drawn,

@@ -184,6 +184,16 @@ def of_seeds(runs: Iterable[RunSummary], *, unrepeatable: bool, interrupted: boo
     return worst_exit(codes)
 
 
+def that_count_in_a_search(runs: Sequence[RunSummary]) -> Sequence[RunSummary]:
+    """The runs that decide the exit code of a guided search.
+
+    The search looks for extremes, so some of its runs are inconclusive. These count only if they
+    are at least half of all runs.
+    """
+    rest = [it for it in runs if it.word != RunOutcome.INCONCLUSIVE.word]
+    return rest if 2 * len(rest) > len(runs) else runs
+
+
 def _of_generated(code: ExitCode) -> ExitCode:
     """The exit code of a run whose options the harness has generated.
 
