@@ -77,9 +77,7 @@ def cell(times: Sequence[float], budget_s: float) -> str:
 @click.option("--trials", default=20, help="The number of searches for each bug and method.")
 @click.option("--budget", "budget_s", default=30.0, help="Processor seconds for each search.")
 @click.option("--seed", default=1, help="The first seed of the first trial.")
-@click.option(
-    "--method", "methods", multiple=True, type=click.Choice(METHODS), default=METHODS[:2]
-)
+@click.option("--method", "methods", multiple=True, type=click.Choice(METHODS), default=METHODS[:2])
 def main(
     bugs: tuple[str, ...], trials: int, budget_s: float, seed: int, methods: tuple[str, ...]
 ) -> None:

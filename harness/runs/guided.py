@@ -33,6 +33,7 @@ MOST_AT_ONCE = 64
 
 
 import os
+
 BRANCH_SHARE = float(os.environ.get("BS", 0.7))
 POWER = float(os.environ.get("PW", 2))
 
@@ -131,9 +132,7 @@ class GuidedSearch:
         """A small run with dense faults, because such a run reaches the most states in a second."""
         rng, drawn = self._rng, self._drawn()
         # The nemeses take turns, so that a short search has them all.
-        turns = sorted(
-            self._spec.nemeses, key=lambda it: (self._tried[it], rng.random())
-        )
+        turns = sorted(self._spec.nemeses, key=lambda it: (self._tried[it], rng.random()))
         return replace(
             drawn,
             nodes=drawn.nodes if drawn.names else rng.choice((3, 3, 3, 4, 5)),
@@ -154,7 +153,11 @@ class GuidedSearch:
         at_ms = max(1, min(at_ms, last_branch_ms(kept.spec)))
         spec = before(kept.spec, at_ms)
         others = [it for it in self._spec.nemeses if it not in spec.nemeses]
-        added = rng.choice(others) if others and len(spec.nemeses) < MOST_NEMESES and rng.random() < 0.7 else ""
+        added = (
+            rng.choice(others)
+            if others and len(spec.nemeses) < MOST_NEMESES and rng.random() < 0.7
+            else ""
+        )
         branch = Branch(at_ms, next(self._seeds), added)
         nemeses = tuple(sorted(filter(None, (*spec.nemeses, added))))
         return replace(spec, nemeses=nemeses, branches=(*spec.branches, str(branch)))
