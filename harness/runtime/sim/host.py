@@ -23,6 +23,14 @@ TURN_NS = 100_000
 
 In a turn, the process handles everything that has arrived since its previous turn.
 """
+FLOOD_MESSAGES = 300
+FLOOD_NS = 300_000_000
+SLOW_TURN_NS = 10_000_000
+"""A process that gets ``FLOOD_MESSAGES`` in ``FLOOD_NS`` and syncs nothing is slow until it syncs.
+
+Faulty servers can repeat a request and its refusal without end. At full speed, such a run would
+take minutes of processor time.
+"""
 SYNC_NS = 400_000
 SYNC_SPREAD_NS = 300_000
 """A sync takes at least ``SYNC_NS``, plus a random time whose average is ``SYNC_SPREAD_NS``."""
@@ -136,6 +144,7 @@ class SimHost:
         self._sent = 0
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turn_scheduled = self.syncing = False
+        self._reset_flood()
         self._requested_ns = 0
         """The time that the server asked for last."""
         self._alarm_ns = 0
@@ -234,6 +243,7 @@ class SimHost:
         self.disk.stalls.forget()
         self._turn_scheduled = self.syncing = False
         self._cancel_alarm()
+        self._reset_flood()
         self._network.disconnect(self.node)
         unanswered, self._unanswered = self._unanswered, {}
         for answer in unanswered.values():
@@ -258,10 +268,13 @@ class SimHost:
         self._inbox.append((call, arguments))
         self._turn_soon()
 
+    def _reset_flood(self) -> None:
+        self._turn_ns, self._arrivals, self._counted_from_ns = TURN_NS, 0, self._queue.now_ns
+
     def _turn_soon(self) -> None:
         if not self._turn_scheduled and not self.syncing and self.state == "running":
             self._turn_scheduled = True
-            self._queue.at(self._queue.now_ns + TURN_NS, self._turn, self._epoch)
+            self._queue.at(self._queue.now_ns + self._turn_ns, self._turn, self._epoch)
 
     def _turn(self, epoch: int) -> None:
         if epoch != self._epoch:
@@ -295,6 +308,11 @@ class SimHost:
         server = self._server
         if server is not None:
             self._inbox.append((server.receive, (peer, message)))
+            self._arrivals += 1
+            if self._arrivals == FLOOD_MESSAGES:
+                if self._queue.now_ns - self._counted_from_ns < FLOOD_NS:
+                    self._turn_ns = SLOW_TURN_NS
+                self._arrivals, self._counted_from_ns = 0, self._queue.now_ns
             if not self._turn_scheduled:
                 self._turn_soon()
 
@@ -400,6 +418,7 @@ class SimHost:
     def sync_then(self, done: Callable[[], None]) -> None:
         took_ns = SYNC_NS + self._random.exponential(self.sync_spread_ns)
         took_ns += self.disk.extra_ns()
+        self._reset_flood()
         self.syncing = True
         self._queue.at(self._queue.now_ns + took_ns, self._synced, self._epoch, done)
 
