@@ -48,6 +48,8 @@ def search(bug: str, method: str, seed: int, budget_s: float) -> float:
         job = (GuidedJob if method == "guided" else Job)(Path(scratch))
         for one in filter(None, specs):
             guided.done.append(job(one))
+            if guided.done[-1].interrupted:
+                raise KeyboardInterrupt
             if (took_s := time.process_time() - began) > budget_s:
                 break
             if guided.done[-1].exit_code is ExitCode.VIOLATION:

@@ -32,10 +32,8 @@ MOST_AT_ONCE = 64
 """The most runs that take place at the same time."""
 
 
-import os
-
-BRANCH_SHARE = float(os.environ.get("BS", 0.7))
-POWER = float(os.environ.get("PW", 2))
+BRANCH_SHARE = 0.7
+POWER = 2
 
 
 @dataclass(frozen=True, slots=True)

@@ -87,7 +87,7 @@ def test_states_come_from_the_traces_or_else_from_the_faults(tmp_path):
     new = coverage(killed).states.keys() - coverage(calm).states.keys()
     assert {it[0] for it in new} >= {"logs", "order", "message"}
     times = [at for it in new if it[:2] == ("logs", "boot") for at in coverage(killed).states[it]]
-    assert times and all(fault.healing_ns < at * 1e6 <= fault.ended_ns for at in times)
+    assert times and all(0 < at - fault.healing_ns / 1e6 < 100 for at in times)
 
     traces = list(killed.folder.glob("nodes/*/trace.jsonl"))
     with traces[0].open("a") as file:
@@ -100,7 +100,7 @@ def test_states_come_from_the_traces_or_else_from_the_faults(tmp_path):
 
 def test_the_command_finds_a_bug_and_prints_how_to_repeat_the_run(tmp_path):
     options = "--runtime sim --nemesis kill,partition --time-limit 5 --seed 1 --guided --json"
-    done = harness("run", *options.split(), "--bug", "vote-behind-log", cwd=tmp_path)
+    done = harness("run", *options.split(), "--bug", "vote-not-persisted", cwd=tmp_path)
     assert done.returncode == 1, done.stdout + done.stderr
     (failed,) = last_json(done)["failed"]
     again = harness(*shlex.split(failed["command"])[1:], "--json", cwd=tmp_path)
