@@ -149,7 +149,7 @@ def _update(node: _Node, line: TraceLine) -> str:
     """Applies an event to its node. Returns a name for the change, unless it is an everyday one."""
     fields = line.fields
     if line.e == "role":
-        node.role, node.term = fields["role"], fields["term"]
+        node.role, node.term = str(fields["role"]), fields["term"]
         return node.role
     if line.e == "durable" and fields["log"]:
         replaced = fields["from"] <= node.last

@@ -72,7 +72,7 @@ def test_the_calls_are_the_same_until_the_branch(tmp_path):
         ended = (it for it in record.history.operations if it.end is not None)
         return [it for it in ended if it.end < until_s * SECOND]
 
-    assert any(it.began_ns < 3 * SECOND for it in old.faults)
+    assert any(it.in_force(3 * SECOND) for it in old.faults)
     assert len(calls(old, 3)) > 20
     assert calls(new, 3) == calls(old, 3)
     assert calls(new, 6) != calls(old, 6)

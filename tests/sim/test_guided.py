@@ -84,6 +84,7 @@ def test_states_come_from_the_traces_or_else_from_the_faults(tmp_path):
         run_quietly(prepare(replace(SMALL, nemeses=it)), tmp_path) for it in ((), ("kill:leader",))
     )
     (fault,) = killed.faults
+    assert fault.healing_ns is not None
     new = coverage(killed).states.keys() - coverage(calm).states.keys()
     assert {it[0] for it in new} >= {"logs", "order", "message"}
     times = [at for it in new if it[:2] == ("logs", "boot") for at in coverage(killed).states[it]]
