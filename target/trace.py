@@ -29,6 +29,7 @@ from harness.target.raft.messages import (
     COMMAND,
     Append,
     AppendReply,
+    Entry,
     InstallSnapshot,
     ReadReply,
     ReadRequest,
@@ -47,7 +48,8 @@ _FLAG = ("false", "true")
 _FIELDS: dict[type, Callable[[Any], str]] = {
     Append: lambda it: (
         f'"append","term":{it.term},"prev":{it.prev_index},"prev_term":{it.prev_term},'
-        f'"entries":{len(it.entries)},"commit":{it.commit},"round":{it.round}'
+        f'"entries":{len(it.entries)},"commit":{it.commit},"round":{it.round},'
+        f'"content":{_content(it.entries) if it.entries else 0}'
     ),
     AppendReply: lambda it: (
         f'"append-ok","term":{it.term},"index":{it.match},"round":{it.round}'
@@ -63,7 +65,8 @@ _FIELDS: dict[type, Callable[[Any], str]] = {
     ),
     InstallSnapshot: lambda it: (
         f'"snapshot","term":{it.term},"index":{it.index},"last_term":{it.snapshot_term},'
-        f'"offset":{it.offset},"bytes":{len(it.data)},"done":{_FLAG[it.done]}'
+        f'"offset":{it.offset},"bytes":{len(it.data)},"done":{_FLAG[it.done]},'
+        f'"content":{crc32(it.config, crc32(it.data))}'
     ),
     SnapshotReply: lambda it: (
         f'"snapshot-ok","term":{it.term},"index":{it.index},"offset":{it.offset}'
@@ -72,11 +75,15 @@ _FIELDS: dict[type, Callable[[Any], str]] = {
     ReadRequest: lambda it: f'"read","id":{it.context}',
     ReadReply: lambda it: f'"read-ok","id":{it.context},"index":{it.index}',
     Forward: lambda it: f'"forward","id":{it.ref},"sum":"{crc32(it.command, COMMAND):08x}"',
-    ForwardReply: lambda it: f'"forward-ok","id":{it.ref}',
+    ForwardReply: lambda it: f'"forward-ok","id":{it.ref},"content":{crc32(it.answer)}',
 }
 """The type of a message → a function that returns its kind and fields as JSON."""
 
 _names = cache(json.dumps)
+
+
+def _content(entries: Sequence[Entry]) -> int:
+    return sum([crc32(it.data, it.kind) + it.index * it.term for it in entries])
 
 
 class Trace:

@@ -6,7 +6,6 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
 from math import inf
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
@@ -27,7 +26,7 @@ from harness.checker.diagnosis.wire import Wire
 from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
 from harness.checker.explain.doubts import first_crash
 from harness.checker.invariants.checks import FAST_JSON
-from harness.core import findings
+from harness.core import causes, findings
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import READS
 from harness.core.run import RunRecord
@@ -36,9 +35,9 @@ from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 
 MOST_LINES = 1_000_000
-"""Only this many lines of the traces are read, which takes a few seconds."""
+"""Only this many lines of the traces are read in search of a breach."""
 FURTHER_LINES = 50_000
-"""The number of lines that are read after the anomaly, if a rule was broken before it."""
+"""The number of lines that are read after a breach. They show which hints are no coincidence."""
 
 STALLS = (findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL)
 EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
@@ -94,7 +93,8 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
         case Exits() if node := cluster.nodes.get(anomaly.sentence.partition(" ")[0]):
             crashed = anomaly.kind == findings.SERVER_CRASHED
             text = special.death(node, " ".join(anomaly.steps)) if crashed else special.start(node)
-            return Diagnosis(anomaly.kind, until, text) if text else None
+            cause = causes.EXITS if special.is_starting(node) else anomaly.kind
+            return Diagnosis(cause, until, text) if text else None
         case Stalls():
             named = re.findall(r"[\w.-]*\w", anomaly.sentence)
             waiting = (
@@ -172,19 +172,17 @@ def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns
                 handlers[name.removeprefix("on_").replace("_", "-")].append(getattr(group, name))
     for name in EVENTS:
         handlers[name].append(getattr(cluster, name))
-    error, count, further = record.uncertainty_ns, 0, 0
+    error, count, most = record.uncertainty_ns, 0, MOST_LINES
+    end_ns, is_found = until_ns + 2 * error + STEP_NS, False
     try:
         with gc_disabled():
-            for line in islice(merged(record.traces, FAST_JSON, record.machine_clocks), MOST_LINES):
+            for count, line in enumerate(merged(record.traces, FAST_JSON, record.machine_clocks)):
                 t, node, fields = line.t - record.origin_ns, cluster.nodes[line.node], line.fields
-                if t > until_ns + 2 * error + STEP_NS:
-                    # Further breaches show which hints are no coincidence.
-                    further += 1
-                    if further > FURTHER_LINES or (
-                        further == 1 and not any(it.found for it in rules)
-                    ):
-                        break
-                count += 1
+                if not is_found and (t > end_ns or count % 1024 == 0):
+                    is_found = any(it.found for it in rules)
+                    most = count + FURTHER_LINES if is_found else most
+                if count >= most or (t > end_ns and not is_found):
+                    break
                 for group in rules if error else ():
                     group.settle(t)
                 if line.e == "message":
@@ -197,6 +195,6 @@ def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns
                     handler(t, node, fields)
     except DAMAGE:
         return False  # The trace is damaged. What was found before the damage still counts.
-    for group in rules if count < MOST_LINES else ():
-        group.settle(until_ns + 2 * error + 1)
-    return count < MOST_LINES
+    for group in rules if count < most else ():
+        group.settle(end_ns)
+    return count < most

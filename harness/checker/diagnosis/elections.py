@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules, names
+from harness.checker.diagnosis.rule import HALF, Rules, names
 from harness.core import causes, findings
 from harness.core.run import RunRecord
 
@@ -226,7 +226,7 @@ def hints_of(more: dict[str, set[str]], valid: Collection[str], voters: int) -> 
         if 2 * (len(valid) + len(nodes)) > voters
     }
     return hints | (
-        {"half": "That is exactly half of the voters."} if 2 * len(valid) == voters else {}
+        {HALF: "That is exactly half of the voters."} if 2 * len(valid) == voters else {}
     )
 
 

@@ -23,10 +23,11 @@ QUOTED = 160
 MESSAGES = 2
 """The number of messages of a server's last step that are shown."""
 
-_TRACEBACK = re.compile(
-    r'^  File "([^"\n]+)", line \d+, in (\S+)\n(?:    (\S.*)\n)?(?:    .*\n)*(\w.*)$', re.MULTILINE
-)
-"""The innermost frame of a Python traceback, its source line, and the exception."""
+CALLERS = 3
+
+_TRACEBACK = re.compile(r"^((?:  File .*\n(?:    .*\n)*)+)(\w.*)$", re.MULTILINE)
+"""The frames of a Python traceback, and its exception."""
+_FRAME = re.compile(r'^  File "(.+)", line \d+, in (\S+)\n(?:    (\S.*))?', re.MULTILINE)
 
 
 class Exits(Rules):
@@ -66,22 +67,15 @@ class Exits(Rules):
             self._last[node.name] = t
             self._handling[node.name].append(line)
 
+    def is_starting(self, node: Node) -> bool:
+        """Whether a fault had ended a server after its last line, so that it failed at a start."""
+        last, until = self._last.get(node.name, node.started), self._until_ns
+        return until - last > STEP_NS and bool(before_start(self.record, node.name, last, until))
+
     def death(self, node: Node, quoted: str) -> str:
         """Sentences about a server that ended. ``quoted`` is what the finding quotes of its log."""
-        tracebacks = _TRACEBACK.findall(self.record.logs.get(node.name, ""))
-        found = next((it for it in tracebacks if it[3].strip()[:QUOTED] in quoted), None)
-        words = ""
-        if found:
-            path, function, source, error = found
-            at = f", at “{source[:QUOTED]}”" if source else ""
-            words = (
-                f"The server of {node.name} died with “{error[:QUOTED]}” in {function} "
-                f"({PurePath(path).name}){at}. "
-            )
-        last = self._last.get(node.name, node.started)
-        if self._until_ns - last > STEP_NS and before_start(
-            self.record, node.name, last, self._until_ns
-        ):
+        words = _exception(node.name, self.record.logs.get(node.name, ""), quoted)
+        if self.is_starting(node):
             return words + f"{node.name} failed at its start. {self.start(node)}"
         messages = " and ".join(map(_message, self._handling[node.name][-MESSAGES:]))
         if not (words or messages):
@@ -121,7 +115,22 @@ class Exits(Rules):
         return f"At an earlier start, it had logged “{found[-1][:QUOTED]}”." if found else ""
 
 
+def _exception(node: str, log: str, quoted: str) -> str:
+    """Describes the Python exception that a finding quotes. Empty if the log has none."""
+    for text, error in _TRACEBACK.findall(log):
+        frames = _FRAME.findall(text)
+        if frames and error.strip()[:QUOTED] in quoted:
+            path, function, source = frames.pop()
+            at = f", at “{source[:QUOTED]}”" if source else ""
+            callers = ", ".join(name for _, name, _ in frames[::-1][:CALLERS])
+            return (
+                f"The server of {node} died with “{error[:QUOTED]}” in {function} "
+                f"({PurePath(path).name}){at}. " + f"Its callers were {callers}. " * bool(callers)
+            )
+    return ""
+
+
 def _message(line: Fields) -> str:
-    hidden = ("t", "node", "e", "from", "kind", "round", "sum")
+    hidden = ("t", "node", "e", "from", "kind", "round", "sum", "content")
     fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in hidden)
     return f"“{line['kind']}” from {line['from']} ({fields})"

@@ -130,8 +130,13 @@ class Members(Rules):
             findings.DIFFERENT_VOTERS_AT_ONE_INDEX,
             t,
             mechanism,
-            f"{node.name} used the configuration of entry {used[0]} ({names(used[1])}). Up to its "
-            f"entry {last}, the last one is that of entry {expected[0]} "
-            f"({names(expected[1])}).{since}",
+            f"{node.name} used {_words(used)}. Up to its entry {last}, the last one is "
+            f"{_words(expected)}.{since}",
             unless=lambda: self._expected(log, last) != expected,
         )
+
+
+def _words(config: Config) -> str:
+    index, voters = config
+    name = f"the configuration of entry {index}" if index else "the first configuration"
+    return f"{name} (voters {names(voters)})"

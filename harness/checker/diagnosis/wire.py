@@ -11,6 +11,7 @@ from harness.core import causes
 from harness.core.run import RunRecord
 
 ENVELOPE = frozenset({"t", "node", "e", "to", "from"})
+CHECKSUMS = ("content", "sum")
 RECENT = 50
 """A changed message is compared with this many of its sender's last messages."""
 
@@ -37,16 +38,22 @@ class Wire(Rules):
         sent = self._sent[line["from"], kind]
         if values in sent:
             return
-        for other in islice(reversed(sent), RECENT):
-            changed = [it for it in zip(fields, other, values, strict=True) if it[1] != it[2]]
-            if len(changed) <= 2:
-                how = " and ".join(f"{name} {new} instead of {old}" for name, old, new in changed)
-                self.report(
-                    causes.CHANGED_MESSAGE,
-                    t,
-                    "A message changed between its sender and its receiver, which decoded it.",
-                    f"{node.name} handled a message “{kind}” that {line['from']} had never sent. "
-                    f"Compared with a recent one, it has {how}.",
-                    unless=lambda: values in sent,
-                )
-                return
+        differences = (
+            [it for it in zip(fields, other, values, strict=True) if it[1] != it[2]]
+            for other in islice(reversed(sent), RECENT)
+        )
+        changed = min(differences, key=len, default=[])
+        if 0 < len(changed) <= 2:
+            how = " and ".join(
+                "another content" if name in CHECKSUMS else f"{name} {new} instead of {old}"
+                for name, old, new in changed
+            )
+            self.report(
+                causes.CHANGED_MESSAGE,
+                t,
+                "A message changed between its sender and its receiver, so it was encoded or "
+                "decoded wrongly, or damage was not noticed.",
+                f"{node.name} handled a message “{kind}” that {line['from']} had never sent. "
+                f"Compared with the most similar one, it has {how}.",
+                unless=lambda: values in sent,
+            )

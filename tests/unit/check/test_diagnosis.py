@@ -15,6 +15,7 @@ from harness.checker.diagnosis import diagnose as module
 from harness.checker.diagnosis.diagnose import diagnose
 from harness.checker.explain.causes import causes as reported
 from harness.core import causes, findings
+from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import freeze
@@ -223,7 +224,9 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
     )
     found = diagnose(record, crash)
     assert found is not None and found.cause == findings.SERVER_CRASHED
-    assert all(it in found.words for it in ("term (log.py)", "entries[index]", "prev 7"))
+    assert all(
+        it in found.words for it in ("term (log.py)", "entries[index]", "were handle", "prev 7")
+    )
 
 
 def repeated(*steps: Sequence[Line]) -> list[Line]:
@@ -246,6 +249,9 @@ PIECE = message(
     50, "n2", "n1", "snapshot", term=2, index=4, last_term=2, offset=0, bytes=9, done=False
 )
 BEATS = append(0, "n1", 0, 0, 0), confirm(2, "n1", 0)
+BEATS3 = append(0, "n3", 4, 2, 0), confirm(2, "n3", 4)
+FORWARD = message(4, "n3", "n2", "forward", id=1, sum="abcd0123")
+REFUSAL = message(4, "n2", "", "answer", sum="abcd0123", index=0, error="no", definite=True)[:1]
 
 
 @pytest.mark.parametrize(
@@ -270,6 +276,13 @@ BEATS = append(0, "n1", 0, 0, 0), confirm(2, "n1", 0)
             causes.NO_LEADER,
             "split",
         ),
+        (repeated(*BEATS3, REFUSAL), causes.NO_COMMIT, "refuses all writes"),
+        (repeated(*BEATS3, FORWARD), causes.NO_COMMIT, "drops forwarded"),
+        (
+            [FIFTH, {**FIFTH, "node": "n3"}, *repeated(BEATS3[0], confirm(2, "n3", 5))],
+            causes.NO_COMMIT,
+            "does not commit",
+        ),
         (repeated([BEATS[0][0]]), None, ""),  # The follower is cut off.
     ],
     ids=lambda it: it if isinstance(it, str) else "",
@@ -278,7 +291,7 @@ def test_the_step_that_fails_during_a_stall(
     lines: list[Line], cause: str | None, word: str, tmp_path: Path
 ) -> None:
     stall = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, "n1 does not serve", at_ns=10 * SECOND)
-    found = diagnose(run_of(tmp_path, [*FORKED, *lines]), stall)
+    found = diagnose(run_of(tmp_path, [*FORKED, apply(47, "n2", 4), *lines]), stall)
     assert (found and found.cause) == cause
     assert found is None or word in found.words
 
@@ -289,3 +302,32 @@ def test_different_voters_show_the_index_of_each_configuration(tmp_path: Path) -
     assert anomaly.kind == findings.DIFFERENT_VOTERS_AT_ONE_INDEX
     assert ["configuration of entry 2" in it for it in anomaly.steps] == [True, False]
     assert "configuration of entry 3" in anomaly.steps[1]
+
+
+def read_index(asked: int, given: int, index: int) -> list[Line]:
+    """n3 asks the leader for a read index."""
+    return [
+        *message(asked, "n3", "n2", "read", id=7),
+        *message(given, "n2", "n3", "read-ok", id=7, index=index),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("lines", "cause", "word"),
+    [
+        ([], causes.LAGGING_FOLLOWER, "without a read index"),
+        (read_index(61, 63, 4), causes.LAGGING_FOLLOWER, "before it had applied"),
+        (read_index(61, 63, 1), causes.OLD_READ_INDEX, "below its own commit index"),
+        (read_index(43, 63, 1), causes.OLD_READ_INDEX, "requested before the read"),
+    ],
+    ids=lambda it: it if isinstance(it, str) else "",
+)
+def test_the_step_that_an_old_read_skipped(
+    lines: list[Line], cause: str, word: str, tmp_path: Path
+) -> None:
+    write = Operation(0, 1, Call("write", "k", 1), Outcome.OK, 30, 50, node="n2", position=4)
+    read = Operation(2, 2, Call("read", "k"), Outcome.OK, 60, 70, node="n3", position=1)
+    record = replace(run_of(tmp_path, [*FORKED, *lines]), history=History((write, read)))
+    found = diagnose(record, Anomaly(findings.STALE_READ, "", (0, 2), 2, key="k", at_ns=70))
+    assert found is not None
+    assert (found.cause, word in found.words) == (cause, True), found.words
