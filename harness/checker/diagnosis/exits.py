@@ -98,7 +98,9 @@ class Exits(Rules):
         snapshot = f"a snapshot up to entry {log.snapshot} and " * (log.snapshot > 0)
         after = f" It was ended by {fault_words(fault)}." if fault else ""
         parts = [f"{node.name} had saved {snapshot}its log up to entry {log.last}.{after}"]
-        if not destroyed_before(record, at_ns, node.name):
+        if destroyed := destroyed_before(record, at_ns, node.name):
+            parts.append(f"Earlier {destroyed}, which may be the reason.")
+        else:
             parts.insert(
                 0,
                 "No fault had damaged its saved data, so the server does not recover from what its "
