@@ -20,9 +20,9 @@ from harness.core.protocols import (
     ReportsLogs,
     Variant,
 )
-from harness.nemesis.faults import REFUSED, until
+from harness.nemesis.faults import REFUSED, let_go, until
 from harness.nemesis.rounds import ASK_S, ELECTION_S, Late, Steering, SteeringFault
-from harness.nemesis.selectors import majority
+from harness.nemesis.selectors import DOWN, PAUSED, majority
 from harness.nemesis.shapes import around, between
 
 POLL_S = 0.005
@@ -64,24 +64,27 @@ class ComebackFault(SteeringFault):
         spare = len(followers) - quorum
         reach = rng.choice((spare, spare, rng.randint(0, spare)))
         near, far = followers[:reach], followers[reach:]
-        await self._cut_off(context, rng, old, near, far)
-        new = await self.elected(context, leader)
+        compacts = rng.random() < 0.3
+        if self.keeps_messages and rng.random() < 0.2:
+            new = await self._depose_asleep(context, rng, leader, near, far)
+        else:
+            await self._cut_off(context, rng, old, near, far)
+            # The tail has to be longer than what the next leader writes before it compacts.
+            context.burst(old, 12 * compacts)
+            new = await self.elected(context, leader)
         if new is None or new.node not in far:
             return
-        compacts = rng.random() < 0.25
         if compacts and isinstance(context.target, HasCompaction):
-            context.burst(new.node, rng.randint(2, 16))
-            await self.hops(rng.uniform(3, 8))
+            context.burst(new.node, rng.randint(6, 20))
+            await self.hops(rng.uniform(6, 9))
             with suppress(*REFUSED):
                 await context.target.compact(context.cluster, new.node, ASK_S)
-        shorter = await self._is_shorter(context, new.node, old)
         late = self.take(context, self.held)
         late = late if self.keeps_messages else []
         votes = self.earlier[1] if loop.time() < self.earlier[0] + KEEP_S else []
         voters = [new.node, *(it for it in far if it != new.node)][: quorum - 1]
         if not await self._hand_back(context, rng, new, old, voters, votes):
             return
-        self.counts.update(returns=1, shorter=shorter)
         await self.hops(rng.choice((0, 1, 3, 5)))
         if self.keeps_messages:
             votes = self.take(context, between(followers, (old,)))
@@ -112,6 +115,37 @@ class ComebackFault(SteeringFault):
         await self.hops(4)
         await self.hold(context, answers | between(minority, far) | between(far, minority))
 
+    async def _depose_asleep(
+        self,
+        context: FaultContext,
+        rng: Random,
+        leader: NodeStatus,
+        near: Sequence[str],
+        far: Sequence[str],
+    ) -> NodeStatus | None:
+        """Pauses the leader until its successor has served clients. Returns the successor.
+
+        The old leader then finds calls waiting, and has no reason to doubt that it leads.
+        """
+        old, processes = leader.node, context.cluster.processes
+        if old in context.held(PAUSED) | context.held(DOWN):
+            return None
+        context.take(PAUSED, (old,))
+        try:
+            await processes.pause(old)
+            await self.hold(
+                context, around(old, self.order) | between(near, far) | between(far, near)
+            )
+            if new := await self.elected(context, leader):
+                context.burst(new.node, rng.randint(4, 12))
+                await self.hops(6)
+                context.burst(old, rng.randint(4, 12))
+                await self.hops(1)
+        finally:
+            await let_go(context, PAUSED, processes.resume, old)
+        await self.hops(2)
+        return new
+
     async def _is_shorter(self, context: FaultContext, node: str, than: str) -> bool:
         if not isinstance(context.target, ReportsLogs):
             return False
@@ -136,39 +170,49 @@ class ComebackFault(SteeringFault):
         apart = between(others, (old,)) | (self.held - around(old, self.order))
         if rng.random() < 0.5:
             apart |= between((old,), others)
-        if not isinstance(target, HasTransfer):
-            await self.hold(context, apart)
-            await asyncio.sleep(CATCH_UP_S)
-            # Now only the old leader reaches a majority.
-            await self.hold(
-                context, self.links - (around(old, self.order) - around(new.node, self.order))
-            )
-        asked = -TRANSFER_S
 
-        async def successor() -> NodeStatus | None:
-            nonlocal asked
-            if isinstance(target, HasTransfer) and loop.time() >= asked + TRANSFER_S:
-                asked = loop.time()
-                # The transfer comes first, because it keeps the new leader's log short.
+        async def transfer() -> float:
+            """Asks for the transfer. Returns when to ask again."""
+            if isinstance(target, HasTransfer):
                 with suppress(*REFUSED):
                     await target.transfer(context.cluster, old, TRANSFER_S)
-                await self.hold(context, apart)
+            return loop.time() + TRANSFER_S
+
+        # The transfer comes first, because it keeps the new leader's log short.
+        again = await transfer()
+        shorter = await self._is_shorter(context, new.node, old)
+        await self.hold(context, apart)
+        limit_s = 2 * TRANSFER_S
+        if not isinstance(target, HasTransfer):
+            await asyncio.sleep(CATCH_UP_S)
+            # Now the old leader is the most likely one to reach a majority.
+            star = around(old, self.order) - around(new.node, self.order)
+            await self.hold(context, self.links - star)
+            limit_s = ELECTION_S
+
+        async def successor() -> NodeStatus | None:
+            nonlocal again
+            again = again if loop.time() < again else await transfer()
             for deliver in votes:
                 deliver()
             leader = await context.leading(ASK_S)
             return leader if leader and leader.term > new.term else None
 
-        limit_s = 2 * TRANSFER_S if isinstance(target, HasTransfer) else ELECTION_S
-        leader = await until(successor, limit_s, POLL_S)
-        return leader is not None and leader.node == old
+        leader = await until(successor, min(limit_s, context.left_s()), POLL_S)
+        if leader is None or leader.node != old:
+            return False
+        self.counts.update(returns=1, shorter=shorter)
+        return True
 
     def outcome(self) -> str:
         returns, shorter = self.counts["returns"], self.counts["shorter"]
-        return f"leaders that returned: {returns}, with a shorter log: {shorter}"
+        return f"leaders that returned: {returns}, after a successor with a shorter log: {shorter}"
 
 
 class DeposedFault(ComebackFault):
     """Like :class:`ComebackFault`, but the messages of the first term arrive in the second.
+
+    In some rounds, the leader is also paused until it is deposed.
 
     On real nodes, a link cannot deliver new packets before old ones. So only the packets of the
     followers that the old leader does not need for its election arrive late.

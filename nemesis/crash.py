@@ -32,6 +32,11 @@ CHANCE = 0.35
 
 It is less than 1, so that servers also reach the later points of a sequence.
 """
+AGAIN = 0.3
+"""The probability that a server crashes again at any point, even one that is not due.
+
+Mistakes of a recovery often show only after the next crash.
+"""
 POLL_S = 0.005
 LONGEST_DOWN_MS = 400
 
@@ -40,9 +45,9 @@ LONGEST_DOWN_MS = 400
 class CrashFault(RoundsFault):
     """Crashes servers at the points between their file operations, and restarts them soon.
 
-    Each point is due once per ``round_ms``, however often the servers pass it. So a rare point is
-    hit as often as a frequent one, if it occurs at all. To make rare points occur, the fault asks
-    for calls and snapshots.
+    Each point is due once per ``round_ms``, however often the servers pass it. So rare and frequent
+    points get the same number of crashes, if the rare ones occur at all. To make them occur, the
+    fault asks for calls and snapshots.
 
     Attributes:
         how: ``kill``, ``power``, or ``mixed`` for both.
@@ -82,13 +87,14 @@ class CrashFault(RoundsFault):
             self.rounds += 1
 
     async def _crash_repeatedly(self, context: FaultContext, node: str, rng: Random) -> None:
+        again = False
         while True:
             # A disk fault or a restart needs its server as it is.
             if node in context.held(DOWN):
                 point = await _stalls(context).stall(node, 0)
             else:
                 spared = [it for it, crashes in self.points.items() if crashes >= self.rounds]
-                point = await _stalls(context).stall(node, CHANCE, spared)
+                point = await _stalls(context).stall(node, CHANCE, () if again else spared)
             if point is None:
                 await asyncio.sleep(POLL_S)
                 continue
@@ -96,6 +102,7 @@ class CrashFault(RoundsFault):
             await shielded(self._crash(context, node, point, power=power))
             await asyncio.sleep(log_uniform(rng, 1, LONGEST_DOWN_MS) / 1000)
             await self.start(context, (node,))
+            again = rng.random() < AGAIN
 
     async def _crash(self, context: FaultContext, node: str, point: str, *, power: bool) -> None:
         processes = context.cluster.processes
@@ -142,7 +149,7 @@ def _stalls(context: FaultContext) -> StallsDisks:
 
 
 class Crash(Family):
-    """Crashes servers between two file operations, at rare ones as often as at frequent ones."""
+    """Crashes servers between two file operations, whether these are rare or frequent."""
 
     name = "crash"
     capability = colour = "disk"

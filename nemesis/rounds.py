@@ -192,6 +192,17 @@ class SteeringFault(RoundsFault):
 
         return await until(later, min(ELECTION_S, context.left_s()), poll_s)
 
+    async def time_out(self, context: FaultContext) -> None:
+        """Holds all packets until no node follows a leader any more."""
+
+        async def following() -> bool:
+            assert isinstance(context.target, HasLeader)
+            statuses = await context.target.statuses(context.cluster, ASK_S)
+            return any(it.leader not in (None, it.node) for it in statuses.values())
+
+        await self.hold(context, self.links)
+        await until(following, min(ELECTION_S, context.left_s()), 2 * POLL_S, none=True)
+
     def followers(self, rng: Random, leader: str) -> list[str]:
         """All other nodes in a random order."""
         others = [node for node in self.order if node != leader]

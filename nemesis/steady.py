@@ -14,12 +14,12 @@ from random import Random
 from harness.core.cluster import RemovesJitter
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
-from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Resolved, Variant
+from harness.core.protocols import FaultContext, NodeStatus, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.nemesis.faults import Ms, until
 from harness.nemesis.kill import KillFault
 from harness.nemesis.links import COUNTERS
-from harness.nemesis.rounds import ASK_S, ELECTION_S, POLL_S, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, Steering, SteeringFault
 from harness.nemesis.selectors import Who
 from harness.nemesis.shapes import around, between
 
@@ -94,17 +94,9 @@ class SplitFault(SteeringFault):
     what = "followers begin their elections at the same moment, on links without jitter"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
-        target = context.target
-        assert isinstance(target, HasLeader)
-
-        async def following() -> bool:
-            statuses = await target.statuses(context.cluster, ASK_S)
-            return any(it.leader not in (None, it.node) for it in statuses.values())
-
         _set_latency(context, 0)  # The links already have the latency of the round.
         await self.hops(rng.uniform(0, 4))
-        await self.hold(context, self.links)
-        await until(following, ELECTION_S, 2 * POLL_S, none=True)
+        await self.time_out(context)
         await self.hops(2)
         await self.hold(context, around(leader.node, self.order))
         await self.hops(rng.uniform(1, 3))

@@ -66,13 +66,28 @@ class SurvivorsFault(SteeringFault):
             await self.start(context, group)
             if rng.random() < 0.8:
                 self.take(context, self.links)
+            if rng.random() < 0.3:
+                await self._race(context, rng, leader)
             await self.hold(context, self.links - between(group, group))
             new = await self.elected(context, leader, self.latency_ms / 1000)
             if new is None:
                 return
             leader = new
-            ends = {(logs[node].last_term, logs[node].last_index) for node in group}
+            group = group if new.node in group else [new.node, *group[:-1]]
+            ends = {(logs[it].last_term, logs[it].last_index) for it in group if it in logs}
             self.counts.update(elections=1, unequal=len(ends) > 1)
+
+    async def _race(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        """Lets all nodes campaign together, while links hold and release packets at random.
+
+        So nodes hear of candidates and terms in any order.
+        """
+        await self.time_out(context)
+        self.take(context, between((leader.node,), self.order))
+        share = rng.uniform(0.3, 0.7)
+        for _ in range(rng.randint(6, 14)):
+            await self.hold(context, [it for it in sorted(self.links) if rng.random() < share])
+            await self.hops(rng.uniform(0.3, 1.2))
 
     async def _lead(
         self, context: FaultContext, rng: Random, leader: str, group: Sequence[str], *, first: bool

@@ -120,6 +120,8 @@ timeout-not-random: elections with a fixed time-out
     Only the first election time-out is random, so later only jitter can end split votes.
 recovery-not-synced: recovery that takes the page cache for the disk
     After a kill, a server confirms entries that it finds in its log, but that were never synced.
+transfer-never-ends: transfers of the leadership without a deadline
+    A leader refuses writes for as long as the node that is to follow it cannot be reached.
 """.splitlines()
 
 BUGS = tuple(

@@ -22,18 +22,8 @@ from harness.histories.statuses import Status, status_of
 from harness.runs import transaction_adequacy
 
 STOPPING = frozenset(
-    {
-        "kill",
-        "pause",
-        "power",
-        "churn",
-        "crash",
-        "comeback",
-        "deposed",
-        "survivors",
-        "bounce",
-        "steady",
-    }
+    {"kill", "pause", "power", "churn", "crash"}
+    | {"comeback", "deposed", "survivors", "bounce", "handover", "steady"}
 )
 """Faults that stop the server of each node that they hit, or cut the node off from all others."""
 

@@ -56,6 +56,7 @@ MIXES: Mapping[str, Mix] = {
     "logs": Mix(("survivors",), "brutal"),
     "crashes": Mix(("crash", "bounce"), "brutal"),
     "ties": Mix(("steady",)),
+    "handovers": Mix(("handover",)),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),
 }

@@ -102,6 +102,8 @@ class Raft(State):
             return False
         self.transferee = to
         self._transfer_due_ms = self.now_ms + self.config.election_ms[1]
+        if "transfer-never-ends" in self._bugs:
+            self._transfer_due_ms = 1 << 62
         self._finish_transfer(to)
         return True
 

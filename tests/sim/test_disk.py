@@ -15,7 +15,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from harness.agent.disk import SECTOR
 from harness.core.cluster import DiskTrouble
-from harness.runtime.sim.disk import SimDisk
+from harness.runtime.sim.disk import SimDisk, Stalled
 
 NAMES = st.sampled_from(("log-1", "log-2", "snap"))
 DATA = st.binary(min_size=1, max_size=2 * SECTOR)
@@ -72,6 +72,7 @@ class Disks(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.model = ModelDisk()
+        self.removed: list[tuple[str, list[Byte]]] = []
 
     @initialize(seed=st.integers(0, 2**16))
     def made(self, seed: int) -> None:
@@ -81,6 +82,7 @@ class Disks(RuleBasedStateMachine):
     def create(self, name: str, data: bytes) -> None:
         self.model.settle()  # a server continues only after its last sync
         self.disk.create(name, data)
+        self.removed.clear()
         self.model.files[name] = [Byte(value, durable=True) for value in data]
 
     @precondition(lambda self: self.model.files)
@@ -117,12 +119,16 @@ class Disks(RuleBasedStateMachine):
     def remove(self, name: str) -> None:
         self.model.settle()
         if self.there(name, lambda: self.disk.remove(name)):
-            del self.model.files[name]
+            self.removed.append((name, self.model.files.pop(name)))
 
     @rule()
     def lose_power(self) -> None:
-        before = {name: len(file) for name, file in self.model.files.items()}
         lost = self.disk.lose_power()
+        # Only the latest removals can be undone.
+        while len(self.model.files) < len(self.disk.names()):
+            self.model.files.update([self.removed.pop()])
+        self.removed.clear()
+        before = {name: len(file) for name, file in self.model.files.items()}
         assert list(self.disk.names()) == sorted(before)
         after = {name: self.disk.read(name) for name in before}
         # Bytes that became zeros are lost, too.
@@ -170,6 +176,43 @@ def test_a_file_is_complete_if_a_later_one_exists(seed: int) -> None:
     disk.create("log-2", b"header")
     disk.lose_power()
     assert disk.read("log-1") == b"record"
+
+
+def test_a_power_loss_may_undo_the_removals_since_the_last_creation() -> None:
+    def left(seed: int) -> str:
+        disk = SimDisk("n1", random.Random(seed))
+        for name in "abc":
+            disk.create(name, b"data")
+        disk.remove("a")
+        disk.create("d", b"data")
+        disk.remove("b")
+        disk.remove("c")
+        disk.lose_power()
+        return "".join(disk.names())
+
+    assert {left(seed) for seed in range(30)} == {"d", "cd", "bcd"}
+
+
+def test_a_full_disk_lets_files_be_shortened_and_removed() -> None:
+    disk = SimDisk("n1", random.Random(0))
+    disk.create("log", b"data")
+    disk.create("snap", b"data")
+    disk.obey(full=True)
+    disk.truncate("log", 1)
+    disk.remove("snap")
+    assert (disk.names(), disk.read("log"), disk.refused) == (["log"], b"d", 0)
+
+
+def test_a_server_stalls_before_the_operation_at_a_point_that_is_not_spared() -> None:
+    disk = SimDisk("n1", random.Random(0))
+    disk.stalls.arm(1.0, {"between other work and create snap"})
+    disk.create("snap-00000000000000af-0000000000000002", b"data")
+    with pytest.raises(Stalled):
+        disk.create("log-7", b"data")
+    assert len(disk.names()) == 1
+    assert disk.stalls.arm(0, ()) == "between create snap and create log"
+    disk.create("log-7", b"data")
+    assert disk.stalls.at is None
 
 
 def crashed(seed: int, *, synced: bytes, rest: bytes) -> bytes:
@@ -256,9 +299,9 @@ def test_a_disk_in_trouble_refuses_writes_and_stays_as_it_was(
         lambda: disk.append("log", b"new"),
         lambda: disk.sync("log"),
         lambda: disk.create("other", b"new"),
-        lambda: disk.truncate("log", 1),
-        lambda: disk.remove("log"),
     ]
+    if code != errno.ENOSPC:
+        refused += [lambda: disk.truncate("log", 1), lambda: disk.remove("log")]
     for act in refused:
         with pytest.raises(OSError, match="n1/") as caught:
             act()

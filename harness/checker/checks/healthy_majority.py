@@ -10,7 +10,7 @@ from math import inf
 from harness.core.faults import FaultRecord
 from harness.core.reachability import reachable
 
-STOPS = frozenset({"kill", "pause", "power", "restart", "steady"})
+STOPS = frozenset({"kill", "pause", "power", "restart", "steady", "handover"})
 """Faults that stop only the nodes that they name. All other nodes stay healthy."""
 
 HARMLESS = frozenset({"snapshot"})

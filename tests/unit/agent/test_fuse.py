@@ -100,7 +100,26 @@ for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken"
         assert error.errno == code
     else:
         raise AssertionError(name)
+disks.ask("n1", "obey", full=True)
+os.truncate(top / "l", 1)
+os.unlink(top / "l")
 disks.ask("n1", "obey")
+
+# A process stalls between two operations, and can be killed there.
+first = ["between other work and create snap"]
+disks.ask("n1", "stall", chance=1, spared=first)
+if (child := os.fork()) == 0:
+    os.close(os.open(top / "snap-2", os.O_CREAT))
+    os.unlink(top / "log")
+    os._exit(0)
+while not (point := disks.ask("n1", "stall", chance=1, spared=first)):
+    pass
+assert point == "between create snap and remove log", point
+os.kill(child, 9)
+assert os.waitpid(child, 0)[1] == 9
+disks.ask("n1", "stall", chance=0, spared=[])
+assert {"snap-2", "log"} <= set(os.listdir(top))
+
 assert disks.ask("n1", "wipe") > 0
 assert os.listdir(top) == []
 print("done")

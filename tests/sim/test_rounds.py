@@ -1,0 +1,162 @@
+"""Tests the faults that steer a cluster into rare interleavings, and crashes at file operations."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from benchmarks import interleavings
+from harness.core.cluster import LinkBehaviour
+from harness.core.plan import RunSpec
+from harness.core.protocols import LogStatus
+from harness.core.run import RunRecord
+from harness.core.values import Record
+from harness.core.verdict import ExitCode
+from harness.engine.scripts import script_of
+from harness.nemesis.survivors import survivors
+from harness.runs.execute import run_quietly
+from harness.runs.job import found_by
+from harness.runs.prepare import prepare, prepare_again
+from tests.sim.net import MS, Net
+
+SPEC = RunSpec(
+    runtime="sim",
+    nodes=3,
+    workload="set",
+    time_limit_s=4,
+    rate=20,
+    recovery_timeout_s=3,
+    election_timeout_ms=(100, 150),
+    seed=1,
+)
+NEW = ("comeback", "deposed", "survivors", "bounce", "handover", "steady", "crash")
+
+
+def run(spec: RunSpec, out: Path) -> RunRecord:
+    return run_quietly(prepare(spec), out)
+
+
+EXAMPLES = [
+    ("match-kept", "comeback", replace(SPEC, nodes=5), "majority-commit"),
+    (
+        "whole-log-confirmed",
+        "comeback",
+        replace(SPEC, options=("snapshot-entries=5",)),
+        "majority-commit",
+    ),
+    ("old-answer-counted", "deposed", replace(SPEC, nodes=5, seed=3), "majority-commit"),
+    ("longer-log-wins", "survivors", replace(SPEC, seed=2), "leader-completeness"),
+    ("read-numbers-restart", "bounce", replace(SPEC, workload="register"), "linearizable"),
+    ("transfer-never-ends", "handover:away", SPEC, "availability"),
+    ("timeout-not-random", "steady:failover", replace(SPEC, nodes=5), "availability"),
+    ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
+]
+
+
+@pytest.mark.parametrize(
+    ("bug", "nemesis", "spec", "check"), EXAMPLES, ids=[it[0] for it in EXAMPLES]
+)
+def test_a_run_fails_with_the_bug_and_passes_without_it(
+    bug: str, nemesis: str, spec: RunSpec, check: str, tmp_path: Path
+) -> None:
+    spec = replace(spec, nemeses=(nemesis,))
+    correct = run(spec, tmp_path)
+    assert correct.ending.exit_code is ExitCode.VALID
+    assert all(fault.proven for fault in correct.faults)
+    assert check in found_by(run(replace(spec, bugs=(bug,)), tmp_path))
+
+
+def test_all_includes_the_faults_in_the_simulation() -> None:
+    assert set(NEW) <= set(prepare(replace(SPEC, nemeses=("all",))).plan.spec.nemeses)
+
+
+def test_the_faults_take_turns_and_are_undone(tmp_path: Path) -> None:
+    record = run(replace(SPEC, nemeses=NEW, intensity="brutal", time_limit_s=6), tmp_path)
+    assert record.ending.exit_code is ExitCode.VALID
+    assert all(fault.healed.holds for fault in record.faults)
+
+
+def test_the_three_interleavings_occur_inside_the_servers() -> None:
+    spec = replace(SPEC, nodes=5, options=("snapshot-entries=5",))
+    comeback = interleavings.count(replace(spec, nemeses=("comeback",)))
+    deposed = interleavings.count(replace(spec, nemeses=("deposed",)))
+    assert comeback[interleavings.SHORTER] >= 2
+    assert comeback[interleavings.BEFORE_CONFLICT] >= 1
+    assert deposed[interleavings.LATE] >= 10
+    assert not +interleavings.count(replace(spec, nemeses=("partition",)))
+
+
+def test_rare_file_operations_get_crashes_like_frequent_ones(tmp_path: Path) -> None:
+    record = run(replace(SPEC, nemeses=("crash:power",), time_limit_s=10), tmp_path)
+    crashes: Counter[str] = Counter()
+    for fault in record.faults:
+        points = fault.took_effect.figures["points"]
+        assert isinstance(points, Record)
+        for point, count in points.items:
+            assert isinstance(count, int)
+            crashes[str(point).split()[-2]] += count
+    assert {"append", "sync", "create", "remove", "truncate"} <= set(crashes)
+    assert 4 * (crashes["create"] + crashes["remove"]) >= crashes["append"]
+
+
+def test_votes_are_split_without_jitter(tmp_path: Path) -> None:
+    (fault,) = run(replace(SPEC, nemeses=("steady:split",)), tmp_path).faults
+    ties, rounds = (fault.took_effect.figures[it] for it in ("ties", "rounds"))
+    assert isinstance(ties, int) and isinstance(rounds, int) and 2 * ties > rounds
+
+
+def test_a_script_has_the_calls_that_a_fault_asked_for(tmp_path: Path) -> None:
+    record = run(replace(SPEC, nemeses=("comeback",)), tmp_path)
+    assert record.plan is not None
+    script = script_of(record.plan, record.history)
+    spec = replace(record.plan.spec, concurrency=len(script.clients))
+    again = run_quietly(prepare_again(replace(record.plan, spec=spec, script=script)), tmp_path)
+
+    def calls(it: RunRecord) -> Counter[object]:
+        return Counter((op.node, op.call) for op in it.history.operations if not op.final)
+
+    assert calls(again) == calls(record)
+
+
+@pytest.mark.parametrize(
+    ("rule", "chosen"),
+    [("oldest", "ab"), ("newest", "da"), ("longest", "ca"), ("lowest term", "ba")],
+)
+def test_survivors_are_chosen_by_their_logs_and_terms(rule: str, chosen: str) -> None:
+    logs = {
+        "a": LogStatus(term=3, last_term=1, last_index=4),
+        "b": LogStatus(term=1, last_term=1, last_index=5),
+        "c": LogStatus(term=2, last_term=2, last_index=9),
+        "d": LogStatus(term=3, last_term=3, last_index=6),
+    }
+    assert survivors(logs, "dcba", rule, 2) == list(chosen)
+
+
+def test_a_taken_message_is_overtaken_and_its_copies_reach_one_process() -> None:
+    with Net() as net:
+        net.shape(n1_n2=LinkBehaviour(holds=True))
+        net.send("n1", "n2", "old", "lost")
+        net.pass_ms(5)
+        old, _ = net.network.take_held(("n1", "n2"))
+        net.shape()
+        net.send("n1", "n2", "new")
+        net.pass_ms(5)
+        net.cut(n2="n1")
+        assert not old()
+        net.cut()
+        assert old() and old()
+        net.network.disconnect("n2")
+        assert not old()
+        assert net.endpoints["n2"].messages("n1") == ["new", "old", "old"]
+
+
+def test_messages_of_one_moment_arrive_together_without_jitter() -> None:
+    with Net() as net:
+        net.network.set_latency(2 * MS)
+        net.send("n1", "n2", "a")
+        net.send("n3", "n1", "b")
+        net.pass_ms(5)
+        assert net.endpoints["n2"].times("n1") == net.endpoints["n1"].times("n3") == [2 * MS]
