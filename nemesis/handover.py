@@ -21,8 +21,8 @@ from harness.core.protocols import (
     Target,
     Variant,
 )
-from harness.nemesis.faults import REFUSED, until
-from harness.nemesis.rounds import ASK_S, POLL_S, Steering, SteeringFault
+from harness.nemesis.faults import REFUSED
+from harness.nemesis.rounds import ASK_S, POLL_S, Steering, SteeringFault, await_system
 from harness.nemesis.shapes import around, between
 
 RESUME_S = 7.0
@@ -79,7 +79,7 @@ class HandoverFault(SteeringFault):
         async def resumed() -> bool:
             return await ends() > before
 
-        self.counts["resumed"] += await until(resumed, RESUME_S, 4 * POLL_S)
+        self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)
         self.take(context, self.held)
 
     def outcome(self) -> str:

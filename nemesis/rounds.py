@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from itertools import count
 from random import Random
+from typing import TypeVar
 
 from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
@@ -33,10 +34,32 @@ ASK_S = 0.05
 """How long a round waits for the status of a node. A paused node uses up all this time."""
 POLL_S = 0.015
 ELECTION_S = 2.0
-"""How long a round waits for an election. Other faults may have taken the majority away."""
+"""How long a round waits for an election."""
+DISTURBED_S = 0.9
+
+T = TypeVar("T")
 
 Late = Callable[[], bool]
 """Delivers a message that was taken from its link. Returns whether it arrived."""
+
+
+async def await_system(
+    context: FaultContext, ask: Callable[[], Awaitable[T]], limit_s: float, poll_s: float
+) -> T:
+    """Like :func:`until`, but waits at most :data:`DISTURBED_S` while other faults are active.
+
+    These faults may be the reason why the system does not react, and may wait for this fault.
+    """
+    loop = asyncio.get_running_loop()
+    deadline, disturbed_s = loop.time() + limit_s, 0.0
+    while True:
+        asked = loop.time()
+        answer = await ask()
+        if answer or asked >= deadline or disturbed_s >= DISTURBED_S:
+            return answer
+        await asyncio.sleep(poll_s)
+        if context.claims.kinds(context.id) - {STEERING}:
+            disturbed_s += loop.time() - asked
 
 
 @dataclass(kw_only=True)
@@ -190,7 +213,7 @@ class SteeringFault(RoundsFault):
             leader = await context.leading(ASK_S)
             return leader if leader and leader.term > after.term else None
 
-        return await until(later, min(ELECTION_S, context.left_s()), poll_s)
+        return await await_system(context, later, min(ELECTION_S, context.left_s()), poll_s)
 
     async def time_out(self, context: FaultContext) -> None:
         """Holds all packets until no node follows a leader any more."""

@@ -16,10 +16,10 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, NodeStatus, Resolved, Variant
 from harness.core.units import MILLISECOND
-from harness.nemesis.faults import Ms, until
+from harness.nemesis.faults import Ms
 from harness.nemesis.kill import KillFault
 from harness.nemesis.links import COUNTERS
-from harness.nemesis.rounds import ASK_S, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, Steering, SteeringFault, await_system
 from harness.nemesis.selectors import Who
 from harness.nemesis.shapes import around, between
 
@@ -71,7 +71,7 @@ class FailoverFault(KillFault):
             self.steady = self.steady or await _is_steady(context, self.latency_ms)
             return self.steady and await context.leader(ASK_S) is not None
 
-        await until(decided, FAILOVER_S, 0.1)
+        await await_system(context, decided, FAILOVER_S, 0.1)
         if not self.steady:
             return Proof(False, "no link had the constant latency")
         return (await super().prove(context)).plus(f"; round trips took {2 * self.latency_ms} ms")

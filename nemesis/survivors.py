@@ -12,7 +12,7 @@ from random import Random
 from typing import Literal
 
 from harness.core.protocols import FaultContext, LogStatus, NodeStatus, ReportsLogs, Variant
-from harness.nemesis.rounds import ASK_S, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, STEERING, Steering, SteeringFault
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -55,6 +55,8 @@ class SurvivorsFault(SteeringFault):
         logs: dict[str, LogStatus] = {}
         for number in range(rng.randint(3, 5)):
             await self._lead(context, rng, leader.node, group, first=number == 0)
+            if self.over and number and context.held(STEERING):
+                return  # Another fault waits for its turn.
             logs = {it: logs[it] for it in self.down if it in logs}
             logs |= await context.target.logs(context.cluster, ASK_S)
             able = [node for node in self.followers(rng, leader.node) if node in logs]

@@ -60,3 +60,7 @@ class ReferenceCounts:
         For example, ``of("down")`` has for each fault the servers that must stay down.
         """
         return self._holds.setdefault(what, Claims())
+
+    def kinds(self, fault: str) -> set[str]:
+        """The kinds of things that faults other than ``fault`` need."""
+        return {what for what, claims in self._holds.items() if claims.of_others(fault)}
