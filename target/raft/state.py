@@ -51,7 +51,7 @@ class State:
         self.snapshot = snapshot
         self.commit = snapshot.index
         # After a crash the disk can have a snapshot without the term in which it was installed.
-        # Entries are always written after their term.
+        # The first save writes this term, so entries are always written after their term.
         self.term = max(hard.term, snapshot.term)
         self.vote = hard.vote if hard.term == self.term else None
         self.role = Role.FOLLOWER
@@ -69,7 +69,7 @@ class State:
         self._heartbeat_due_ms = 0
         self._quorum_due_ms = 0
         self._transfer_due_ms = 0
-        self._hard_saved = HardState(self.term, self.vote)
+        self._hard_saved = hard
         self._seq = 0
         self._vote_seq: int | None = None
         self._snapshot_unsaved: Snapshot | None = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
@@ -20,6 +21,9 @@ from harness.nemesis.survivors import survivors
 from harness.runs.execute import run_quietly
 from harness.runs.job import found_by
 from harness.runs.prepare import prepare, prepare_again
+from harness.target.raft.core import Raft
+from harness.target.raft.messages import HardState, Snapshot
+from harness.target.raft.ready import Config
 from tests.sim.net import MS, Net
 
 SPEC = RunSpec(
@@ -100,6 +104,12 @@ def test_rare_file_operations_get_crashes_like_frequent_ones(tmp_path: Path) -> 
             crashes[str(point).split()[-2]] += count
     assert {"append", "sync", "create", "remove", "truncate"} <= set(crashes)
     assert 4 * (crashes["create"] + crashes["remove"]) >= crashes["append"]
+
+
+def test_the_term_of_a_half_installed_snapshot_is_saved_before_any_entry() -> None:
+    config, snapshot = Config("n1", ("n1", "n2", "n3")), Snapshot(9, 6, b"")
+    save = Raft(config, HardState(4, "n2"), snapshot, (), random.Random(0), 0).ready().save
+    assert save is not None and save.hard == HardState(6, None)
 
 
 def test_votes_are_split_without_jitter(tmp_path: Path) -> None:
