@@ -1,9 +1,10 @@
 """Compares ``--guided`` with ``--swarm``: processor seconds until a seeded bug is found.
 
-    python -m benchmarks.guided 13 14 17 19 30
+    python -m benchmarks.guided 13:leaders 17:members 19:messages
 
-Each trial is one search with ``--nemesis all --time-limit 8`` and its own seeds. It ends at the
-first violation, or when its budget is used. The time includes everything that the search does.
+Each trial is one search with ``--time-limit 8``, its own seeds, and the nemeses of the bug's mix
+(``harness zoo``). It ends at the first violation, or when its budget is used. The time includes
+everything that the search does.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from harness.core.verdict import ExitCode
 from harness.runs.guided import GuidedSearch
 from harness.runs.job import GuidedJob, Job
 from harness.runs.prepare import prepare
-from harness.runs.seeded_bugs import wanted_bugs
+from harness.runs.seeded_bugs import MIXES
 from harness.runs.swarm import swarm
 from harness.runs.worker_pool import cores
 
@@ -35,9 +36,11 @@ METHODS = ("swarm", "guided", "blind")
 SEEDS_APART = 100_000
 
 
-def search(bug: str, method: str, seed: int, budget_s: float) -> float:
+def search(subject: str, method: str, seed: int, budget_s: float) -> float:
     """The processor seconds until the first violation. Infinite if the budget was too small."""
-    spec = RunSpec(runtime="sim", nemeses=("all",), time_limit_s=8, bugs=(bug,), seed=seed)
+    bug, _, mix = subject.partition(":")
+    nemeses = MIXES[mix or "swarm"].nemeses
+    spec = RunSpec(runtime="sim", nemeses=nemeses, time_limit_s=8, bugs=(bug,), seed=seed)
     spec = prepare(spec).plan.spec
     guided = GuidedSearch(spec, sys.maxsize)
     specs: Iterator[RunSpec | None] = iter(guided)
@@ -84,14 +87,13 @@ def main(
     bugs: tuple[str, ...], trials: int, budget_s: float, seed: int, methods: tuple[str, ...]
 ) -> None:
     seeds = [seed + SEEDS_APART * number for number in range(trials)]
-    names = wanted_bugs(bugs)
     ratios = []
     click.echo(f"| bug | {' | '.join(methods)} | {methods[0]} / {methods[-1]} |")
     with ProcessPoolExecutor(cores()) as pool:
         # The methods take turns, so that a change of the machine's speed affects all of them.
         searches = {key: pool.submit(search, key[0], key[2], key[1], budget_s)
-                    for key in product(names, seeds, methods)}  # fmt: skip
-        for bug in names:
+                    for key in product(bugs, seeds, methods)}  # fmt: skip
+        for bug in bugs:
             times = [[searches[bug, it, method].result() for it in seeds] for method in methods]
             # A median beyond the budget counts against the last method.
             ratios.append(min(median(times[0]), budget_s) / median(times[-1]))

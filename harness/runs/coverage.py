@@ -112,8 +112,9 @@ class _Cluster:
     def _received(self, node: _Node, message: Mapping[str, Any]) -> None:
         """Counts the order of two kinds of messages, and how the message fits its receiver."""
         kind = message["kind"]
-        self.reach("order", node.role, node.heard, kind)
-        node.heard = kind
+        if "term" in message:  # Clients' requests arrive in any order.
+            self.reach("order", node.role, node.heard, kind)
+            node.heard = kind
         term = _compare(message.get("term", node.term), node.term)
         index = message.get("index", message.get("last"))
         if kind == "append":

@@ -1,8 +1,8 @@
 """Guided search: keeps the runs that reach rare states, and varies them (docs/simulation.md).
 
 For each state, the search keeps the run that reached it most often for its work. To make a new run,
-it chooses a rare state, and changes some options of the run that it has kept for this state. So
-each run is an ordinary one, which its own command repeats.
+it chooses a rare state. Then it either repeats the kept run up to this state and continues with
+other faults, or changes some of its options. Each run has its own command, which repeats it.
 """
 
 from __future__ import annotations
@@ -22,18 +22,20 @@ from harness.runs.swarm import swarm
 
 FIRST_RUNS = 8
 """The number of runs before the first variation."""
-NEW_SHARE = 0.2
+NEW_SHARE = 0.25
 """The share of the later runs that are not variations."""
-NEMESES = (2, 3, 4, 5)
-"""A run that is not a variation has one of these numbers of nemeses."""
-MOST_NEMESES = 6
+BRANCH_SHARE = 0.6
+"""The share of the variations that repeat the kept run up to its rare state."""
+EARLY_MS = (0, 0, 10, 100)
+"""How long before the state a variation branches, so that a fault can hit what leads to it."""
+FIRST_FAULT_MS = 300
+"""A new run branches at this time, so that its faults begin without the usual warm-up."""
+NEMESES = (3, 4, 5, 6)
+"""A new run has one of these numbers of nemeses."""
+MOST_NEMESES = 7
 SETTINGS = ("nodes", "rate", "concurrency", "burst", "election_timeout_ms", "intensity")
 MOST_AT_ONCE = 64
 """The most runs that take place at the same time."""
-
-
-BRANCH_SHARE = 0.7
-POWER = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,7 @@ class GuidedSearch:
         self._seeds = count(spec.seed)
         self._learned = self._last_new = 0
         self._reached: Counter[State] = Counter()
-        """For each state, the number of runs that reached it."""
+        """For each state, the number of runs that reached it or were meant to."""
         self._kept: dict[State, _Kept] = {}
         self._tried: Counter[str] = Counter()
         """For each nemesis, the number of runs that had it."""
@@ -120,7 +122,8 @@ class GuidedSearch:
         for state in self._kept:
             groups[state[0]].append(state)
         states = self._rng.choice([*groups.values()])
-        (state,) = self._rng.choices(states, [self._reached[it] ** -POWER for it in states])
+        (state,) = self._rng.choices(states, [self._reached[it] ** -2 for it in states])
+        self._reached[state] += 1  # so that a state which was mere luck loses its weight
         return self._kept[state]
 
     def _drawn(self) -> RunSpec:
@@ -129,35 +132,36 @@ class GuidedSearch:
     def _new(self) -> RunSpec:
         """A small run with dense faults, because such a run reaches the most states in a second."""
         rng, drawn = self._rng, self._drawn()
-        # The nemeses take turns, so that a short search has them all.
+        # The nemeses take turns, so that even a short search has them all.
         turns = sorted(self._spec.nemeses, key=lambda it: (self._tried[it], rng.random()))
-        return replace(
+        spec = replace(
             drawn,
             nodes=drawn.nodes if drawn.names else rng.choice((3, 3, 3, 4, 5)),
-            rate=rng.choice((20.0, 20.0, 50.0)),
+            rate=rng.choice((20.0, 50.0, 50.0, 100.0)),
             election_timeout_ms=rng.choice(((100, 150), (100, 300))),
             intensity="brutal",
             nemeses=tuple(sorted(turns[: rng.choice(NEMESES)])),
         )
+        return self._without_warm_up(spec)
+
+    def _without_warm_up(self, spec: RunSpec) -> RunSpec:
+        first = (str(Branch(FIRST_FAULT_MS, spec.seed)),) if spec.nemeses else ()
+        return replace(spec, branches=first)
 
     def _varied(self, kept: _Kept) -> RunSpec:
-        rng = self._rng
-        times = [it for it in kept.times_ms if 0 < it <= last_branch_ms(kept.spec)]
-        if not times or rng.random() >= BRANCH_SHARE:
-            return self._changed(replace(kept.spec, branches=()))
-        at_ms = rng.choice(times) + 1
-        if rng.random() < 0.3:
-            at_ms -= rng.randint(0, 100)
-        at_ms = max(1, min(at_ms, last_branch_ms(kept.spec)))
-        spec = before(kept.spec, at_ms)
+        rng, last_ms = self._rng, last_branch_ms(kept.spec)
+        times = [it for it in kept.times_ms if FIRST_FAULT_MS < it < last_ms]
+        if times and kept.spec.nemeses and rng.random() < BRANCH_SHARE:
+            at_ms = max(FIRST_FAULT_MS, rng.choice(times) - rng.choice(EARLY_MS)) + 1
+            return self._branched(before(kept.spec, at_ms), at_ms)
+        return self._without_warm_up(self._changed(kept.spec))
+
+    def _branched(self, spec: RunSpec, at_ms: int) -> RunSpec:
+        """The same run up to a moment, and then other faults, often of a further nemesis."""
         others = [it for it in self._spec.nemeses if it not in spec.nemeses]
-        added = (
-            rng.choice(others)
-            if others and len(spec.nemeses) < MOST_NEMESES and rng.random() < 0.7
-            else ""
-        )
-        branch = Branch(at_ms, next(self._seeds), added)
-        nemeses = tuple(sorted(filter(None, (*spec.nemeses, added))))
+        adds = others and len(spec.nemeses) < MOST_NEMESES and self._rng.random() < 0.7
+        branch = Branch(at_ms, next(self._seeds), self._rng.choice(others) if adds else "")
+        nemeses = tuple(sorted(filter(None, (*spec.nemeses, branch.added))))
         return replace(spec, nemeses=nemeses, branches=(*spec.branches, str(branch)))
 
     def _changed(self, kept: RunSpec) -> RunSpec:
