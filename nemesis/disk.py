@@ -164,8 +164,16 @@ class ShortageFault(CrashRiskFault):
         failed = await on_all(partial(self.limit, context, on=False), self.before)
         if failed:
             return Proof(False, reasons(failed))
-        nodes = self.nodes if self.may_exit_later else await self.gone(context)
+        nodes = self.nodes if self.may_exit_later else await self._failing(context)
         return await self.restart(context, self.undone, nodes)
+
+    async def _failing(self, context: FaultContext) -> list[str]:
+        """The servers that have exited, or that got an error and may be about to exit."""
+        gone = await self.gone(context)
+        if self.how in ONLY_SLOWER:
+            return gone
+        await self.not_affected(context)
+        return [node for node in self.nodes if node in gone or self.counts.get(node)]
 
 
 def disks_of(context: FaultContext) -> DiskControl:

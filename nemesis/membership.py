@@ -237,7 +237,7 @@ class RaceFault(ServerFault):
         async def begun() -> bool:
             return bool(self.made)
 
-        if not await wait_to_begin(context, "a leader", begun, BEGIN_LIMIT_S, RACE_POLL_S):
+        if not await wait_to_begin(context, "a change", begun, BEGIN_LIMIT_S, RACE_POLL_S):
             raise EnvironmentFailure("no leader changed the members")
         words = f"two operators remove and add {' and '.join(nodes)}"
         return Resolved(words, {"how": "race", "nodes": nodes})

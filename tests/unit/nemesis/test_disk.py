@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.core.cluster import DiskTrouble, ProcessState
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
 from harness.core.values import Value
@@ -177,3 +178,22 @@ def test_invalid_plans_and_parameters() -> None:
         Disk().fault(FaultSpec("disk", params("wet")))
     with pytest.raises(UsageError, match=r"slow_ms"):
         Disk().fault(FaultSpec("disk", {**params("slow"), "slow_ms": None}))
+
+
+def test_a_server_that_exits_just_after_the_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A real server needs some time to exit after a write has failed."""
+    cluster = FakeCluster()
+    state, trouble, looks = cluster.processes.state, cluster.disks.trouble, [0]
+
+    async def lift(node: str, wanted: DiskTrouble) -> None:
+        await trouble(node, wanted)
+        looks[0] = int(wanted == DiskTrouble())
+
+    async def still_running(node: str) -> ProcessState:
+        found, late, looks[0] = await state(node), looks[0], 0
+        return replace(found, state="running") if late else found
+
+    monkeypatch.setattr(cluster.disks, "trouble", lift)
+    monkeypatch.setattr(cluster.processes, "state", still_running)
+    assert inject("io-error", cluster).undone.figures["started"] == ("n3",)
+    assert cluster.is_whole()
