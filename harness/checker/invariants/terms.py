@@ -16,15 +16,21 @@ class OneLeader(Invariant):
 
     See Ongaro 2014, figure 3.2 ("Election Safety") and section 3.8: a vote is on disk before it is
     sent. Nodes in ``unseen`` have no trace and may have voted for any candidate.
+
+    A node can grant a vote and move to a later term before it saves either. The later term on its
+    disk then takes the place of the vote, because it prevents a second vote just as well.
     """
 
     unseen: frozenset[str] = frozenset()
     leaders: dict[int, tuple[str, int]] = field(default_factory=dict)
     votes: dict[tuple[int, str], set[str]] = field(default_factory=dict)
     """(term, candidate) → the nodes with a vote for it on disk."""
+    saved: dict[str, int] = field(default_factory=dict)
+    """Node → the term on its disk."""
 
     def voted(self, node: NodeView, term: int, vote: str | None) -> None:
         """Records a vote that a node has saved on its disk."""
+        self.saved[node.name] = term
         if vote is not None:
             self.votes.setdefault((term, vote), set()).add(node.name)
 
@@ -33,7 +39,9 @@ class OneLeader(Invariant):
         voters = node.configs[-1][1] if node.configs else ()
 
         def voted() -> int:
-            return len({*voters} & (self.votes.get((term, node.name), set()) | self.unseen))
+            later = {name for name, saved in self.saved.items() if saved > term}
+            later = later.difference(*(self.votes.get((term, it), ()) for it in voters))
+            return len({*voters} & (self.votes.get((term, node.name), set()) | self.unseen | later))
 
         def has_majority() -> bool:
             return 2 * voted() > len(voters)

@@ -25,6 +25,17 @@ VIOLATIONS: dict[str, tuple[str, str, list[Line]]] = {
             role(52, "n3", "leader", 3),
         ],
     ),
+    "a node in a later term had voted for another candidate": (
+        "one-leader",
+        "n3 became leader of term 3 with 1 of 3 votes on disk.",
+        [
+            config(50, "n3", 0, "n1", "n2", "n3"),
+            vote(51, "n3", 3, "n3"),
+            vote(52, "n1", 3, "n1"),
+            vote(53, "n1", 4, "n1"),
+            role(54, "n3", "leader", 3),
+        ],
+    ),
     "two writes at one index": (
         "majority-commit",
         "Two writes were acknowledged as entry 3, so one of them is lost.",

@@ -63,6 +63,12 @@ CORRECT: dict[str, list[Line]] = {
         *(role(58 + term, "n3", "candidate", term) for term in range(7, 11)),
     ],
     "the correct trace": [],
+    "a voter saves a later term instead of its vote": [
+        config(50, "n2", 0, "n1", "n2", "n3"),
+        vote(51, "n2", 3, "n2"),
+        vote(52, "n1", 4, "n1"),
+        role(53, "n2", "leader", 3),
+    ],
     "the same node is leader again in a later term": [
         boot(50, "n2", [[1, 1, 1], [2, 3, 2]]),
         role(51, "n2", "leader", 3),
