@@ -16,6 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from benchmarks.known_triggers import NO_FAULT, TRIGGERS, Case
+from harness.core.explanation import NARROW_NS
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.runs.execute import run_quietly
@@ -72,6 +73,9 @@ def score(number: int, out: Path, moments: int, count: int) -> str:
     store(record, explanation)
     case = Case(record, inquiry.timeline.anomaly, explanation)
     matched = next((it for it in TRIGGERS[name] if it.matches(case)), None)
+    jump = explanation.jumps[0] if explanation.jumps else None
+    if matched is not NO_FAULT and jump and jump.after.at_ns - jump.before.at_ns > NARROW_NS:
+        matched = None  # A long period contains many events, so it may match by accident.
     widths_ms = [(it.after.at_ns - it.before.at_ns) / 1e6 for it in explanation.jumps]
     print(
         f"{number:2} {name}: {f'MATCH, {matched.words}' if matched else 'NO MATCH'}\n"
