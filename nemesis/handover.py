@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
-from typing import Literal
+from typing import Any, Literal
 
 from harness.core.protocols import (
     FaultContext,
@@ -43,7 +43,8 @@ class HandoverFault(SteeringFault):
         self.chosen: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         await super().begin(context)
         self.over = True
-        await asyncio.wait((self.chosen, *self.tasks), return_when=asyncio.FIRST_COMPLETED)
+        waiting: list[asyncio.Future[Any]] = [self.chosen, *self.tasks]
+        await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
         if not self.chosen.done():
             await self.finish()  # raises the exception that ended the round
         node = self.chosen.result()

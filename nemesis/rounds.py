@@ -268,7 +268,7 @@ class Steering(Family):
     capability = "late"
     colour = "partition"
     least_nodes = 3
-    requires = (HasLeader, "it cannot report its leader")
+    requires: tuple[type, str] = (HasLeader, "it cannot report its leader")
     by_name_on_real_nodes = True
     latency_ms = (2, 8)
 
