@@ -73,9 +73,6 @@ def score(number: int, out: Path, moments: int, count: int) -> str:
     store(record, explanation)
     case = Case(record, inquiry.timeline.anomaly, explanation)
     matched = next((it for it in TRIGGERS[name] if it.matches(case)), None)
-    jump = explanation.jumps[0] if explanation.jumps else None
-    if matched is not NO_FAULT and jump and jump.after.at_ns - jump.before.at_ns > NARROW_NS:
-        matched = None  # A long period contains many events, so it may match by accident.
     widths_ms = [(it.after.at_ns - it.before.at_ns) / 1e6 for it in explanation.jumps]
     print(
         f"{number:2} {name}: {f'MATCH, {matched.words}' if matched else 'NO MATCH'}\n"
@@ -86,7 +83,10 @@ def score(number: int, out: Path, moments: int, count: int) -> str:
         f"   {explanation.sentence}",
         flush=True,
     )
-    return "none" if matched is None else "no fault" if matched is NO_FAULT else "jump"
+    if matched is None or matched is NO_FAULT:
+        return "none" if matched is None else "no fault"
+    # A long period contains many events, so it may match by accident.
+    return "narrow" if widths_ms[0] <= NARROW_NS / 1e6 else "wide"
 
 
 def main() -> None:
@@ -102,8 +102,8 @@ def main() -> None:
             score(it, out / str(it), given.moments, given.test_count) for it in given.bugs
         )
     print(
-        f"{kinds['jump'] + kinds['no fault']} of {kinds.total()} match: {kinds['jump']} have the "
-        f"jump at the trigger, and {kinds['no fault']} need no fault."
+        f"{kinds.total() - kinds['none']} of {kinds.total()} match: {kinds['narrow']} with a "
+        f"narrow jump, {kinds['wide']} with a wide jump, and {kinds['no fault']} need no fault."
     )
 
 
