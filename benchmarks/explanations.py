@@ -54,8 +54,13 @@ def failing_run(number: int, out: Path) -> RunRecord | None:
         specs = tuple(replace(base, options=("sessions=no",), seed=1 + it) for it in range(SEEDS))
     light = [it for it in specs[:LIGHT_SEEDS] if 0 < it.rate <= LIGHT_RATE]
     others = [it for it in specs[known - 1 :] if it.rate and it not in light]
-    runs = (run_quietly(prepare(spec), out) for spec in (*light, *others))
-    return next(filter(first_violation, runs), None)
+    for spec in (*light, *others):
+        record = run_quietly(prepare(spec), out)
+        if record.interrupted:
+            raise KeyboardInterrupt
+        if first_violation(record):
+            return record
+    return None
 
 
 def score(number: int, out: Path, moments: int, count: int) -> str:
