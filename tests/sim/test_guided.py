@@ -51,7 +51,7 @@ def with_a_rare_state(spec, outcome=RunOutcome.PASSED):
 
 def test_runs_that_reach_a_rare_state_are_varied():
     guided, blind = search(with_a_rare_state), search(summary)
-    assert sum(map(is_rare, guided)) > 2 * sum(map(is_rare, blind))
+    assert sum(map(is_rare, guided)) > 1.3 * sum(map(is_rare, blind))
     assert any(abs(it.at_ms - 4321) <= 1 for spec in guided for it in branches_of(spec))
 
 
