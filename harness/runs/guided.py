@@ -33,6 +33,11 @@ FIRST_FAULT_MS = 300
 NEMESES = (3, 4, 5, 6)
 """A new run has one of these numbers of nemeses."""
 MOST_NEMESES = 7
+ALONE_EVERY = 3
+"""With more than :data:`MOST_NEMESES`, each nemesis gets a run alone, one in this number of runs.
+
+Other faults can hide a bug. For example, a new election frees a leader that is stuck.
+"""
 SETTINGS = ("nodes", "rate", "concurrency", "burst", "election_timeout_ms", "intensity")
 MOST_AT_ONCE = 64
 """The most runs that take place at the same time."""
@@ -75,6 +80,8 @@ class GuidedSearch:
 
     def __iter__(self) -> Iterator[RunSpec | None]:
         made: set[RunSpec] = set()
+        every = self._spec.nemeses
+        alone = self._rng.sample(every, len(every)) if len(every) > MOST_NEMESES else []
         for number in range(self._runs):
             # The latest runs are ignored even if they have ended, because that depends on chance.
             while self._learned < number - min(MOST_AT_ONCE, 2 + number // 16):
@@ -82,8 +89,12 @@ class GuidedSearch:
                     self._learn()
                 else:
                     yield None
-            new = number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE
-            spec = self._new() if new else self._varied(self._promising())
+            if alone and number % ALONE_EVERY == ALONE_EVERY - 1:
+                spec = replace(self._new(), nemeses=(alone.pop(),))
+            elif number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE:
+                spec = self._new()
+            else:
+                spec = self._varied(self._promising())
             if spec in made:
                 spec = replace(spec, seed=next(self._seeds))
             made.add(spec)

@@ -55,6 +55,10 @@ def test_runs_that_reach_a_rare_state_are_varied():
     assert any(abs(it.at_ms - 4321) <= 1 for spec in guided for it in branches_of(spec))
 
 
+def test_each_of_many_nemeses_has_a_run_alone():
+    assert {it.nemeses for it in search(summary, 24)} >= {(it,) for it in NEMESES}
+
+
 def test_runs_that_failed_are_not_varied():
     made = search(lambda it: with_a_rare_state(it, RunOutcome.BROKEN))
     assert not any(it.at_ms > 2000 for spec in made for it in branches_of(spec))
