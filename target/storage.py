@@ -172,7 +172,8 @@ class Storage:
         entries = self._entries_after_snapshot(log)
         if not self._segments:
             self._add_segment()
-        if not entries and log.last != self._snapshot.index:
+        conflicts = bool(log.entries) and log.entries[-1].term != self._snapshot.term
+        if not entries and (log.last != self._snapshot.index or conflicts):
             # A crash came between a new snapshot and the log records that belong to it: the entries
             # that the snapshot covers, or the reset.
             self._write([_RESET.pack(RESET, self._snapshot.index)])

@@ -351,6 +351,17 @@ def test_a_crash_between_installed_snapshot_and_log(tmp_path: Path) -> None:
     storage.close()
 
 
+def test_a_crash_after_a_snapshot_at_the_end_of_a_conflicting_log(tmp_path: Path) -> None:
+    storage = opened(tmp_path)
+    storage.save([Save(1, HardState(1), entries(1, 3, 1))])
+    storage._save_snapshot(Snapshot(3, 2, b"{}"))
+    storage = reopened(storage)
+    storage.save([Save(1, HardState(2), entries(4, 4, 2))])
+    storage = reopened(storage)
+    assert storage.boot.entries == [*entries(4, 4, 2)]
+    storage.close()
+
+
 def test_a_crash_between_own_snapshot_and_the_entries_in_it(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     storage.save([Save(1, HardState(1, None), entries(1, 3, 1))])
