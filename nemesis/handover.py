@@ -94,7 +94,6 @@ class Handover(Steering):
 
     name = "handover"
     letter = "I"
-    colour = "other"
     injection = HandoverFault
     requires = (HasTransfer, "its leadership cannot be transferred")
     latency_ms = (2, 4)
