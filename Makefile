@@ -79,9 +79,10 @@ soak: $(VENV)/.installed-dev
 	$(BIN)/python benchmarks/soak.py $(ARGS)
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
+# Docker lists the newest image first, so each one goes before the image that it was built from.
 clean:
 	-$(BIN)/harness clean
-	-docker image ls --quiet --filter label=quorum-harness.image | sort -u | xargs -r docker image rm --force
+	-docker image ls --quiet --filter label=quorum-harness.image | uniq | xargs -r docker image rm --force
 	rm -rf $(VENV) build dist native/target *.egg-info
 
 $(VENV)/bin/python:
