@@ -98,8 +98,9 @@ def main(
             # A median beyond the budget counts against the last method.
             ratios.append(min(median(times[0]), budget_s) / median(times[-1]))
             least = ">" if median(times[0]) == math.inf else ""
+            ratio = f"{least}{ratios[-1]:.2f}" if ratios[-1] else "unknown"
             cells = " | ".join(cell(it, budget_s) for it in times)
-            click.echo(f"| {bug} | {cells} | {least}{ratios[-1]:.1f} |")
+            click.echo(f"| {bug} | {cells} | {ratio} |")
     click.echo(f"median over the bugs: {median(ratios):.1f}")
 
 
