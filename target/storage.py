@@ -413,9 +413,10 @@ def _unwritten_from(data: bytes, at: int) -> int:
 
 
 def _has_unwritten_sector(data: bytes, at: int) -> bool:
-    """Whether a sector from ``at`` on was never written.
+    """Whether a sector of the record at ``at`` was never written. Its length must be intact.
 
-    There can be such sectors, because a file grows before its data is written.
+    There can be such sectors, because a file grows before its data is written. A sector that has
+    only the beginning of the length does not count, because small lengths begin with zeros.
     """
-    ends = range((at // SECTOR + 1) * SECTOR, len(data) + SECTOR, SECTOR)
+    ends = range(((at + _LENGTH.size) // SECTOR + 1) * SECTOR, len(data) + SECTOR, SECTOR)
     return not all(any(data[max(at, end - SECTOR) : end]) for end in ends)

@@ -165,6 +165,26 @@ def test_a_flipped_bit_is_no_torn_tail_however_little_is_in_the_last_sector(
             opened(tmp_path)
 
 
+@pytest.mark.parametrize("before", range(14))
+def test_a_flipped_bit_is_no_torn_tail_however_little_is_in_the_first_sector(
+    tmp_path: Path, before: int
+) -> None:
+    def ends(size: int) -> tuple[int, Path]:
+        storage = opened(tmp_path / str(size))
+        storage.save([Save(1, None, entries(1, 1, 1, size=size))])
+        (whole,) = segments(tmp_path / str(size))
+        at = whole.stat().st_size
+        storage.save([Save(2, None, entries(2, 2, 1))])
+        storage.close()
+        return at, whole
+
+    at, whole = ends(SECTOR - before - ends(0)[0])
+    assert at == SECTOR - before
+    whole.write_bytes(whole.read_bytes()[:-1] + b"\xa4")
+    with pytest.raises(StorageError, match="does not match its checksum"):
+        opened(whole.parent)
+
+
 def test_an_identity_is_drawn_once_and_stays(tmp_path: Path) -> None:
     storage = Storage(Directory(tmp_path), new_identity=7)
     assert storage.boot.identity == 7
