@@ -68,6 +68,7 @@ class Bounce(Steering):
     name = "bounce"
     letter = "J"
     colour = "process"
+    weight = 2
     injection = BounceFault
     latency_ms = (1, 4)
     variants: Mapping[str, Variant] = {

@@ -233,6 +233,7 @@ class Comeback(Steering):
 
     name = "comeback"
     letter = "A"
+    weight = 2
     injection = ComebackFault
     variants: Mapping[str, Variant] = {
         "leader": Variant("a leader loses the tail of its log, and leads again at once")

@@ -156,6 +156,7 @@ class Crash(Family):
     letter = "G"
     injection = CrashFault
     by_name_on_real_nodes = True
+    weight = 6
     variants: Mapping[str, Variant] = {
         "mixed": Variant("servers are killed or lose their power", every_second=True),
         "kill": Variant("servers are killed between two file operations"),

@@ -34,7 +34,7 @@ class HandoverFault(SteeringFault):
     """Holds the packets of a follower, and transfers the leadership to it. There is one round.
 
     With ``how="mute"``, the follower still hears the leader, so it begins an election in vain. It
-    stays cut off until the others write again. Then its packets are lost, where that is possible.
+    stays cut off until the others write again. Then its packets arrive, or are lost.
     """
 
     how: Literal["mute", "away"]
@@ -59,7 +59,7 @@ class HandoverFault(SteeringFault):
         mute = between((node,), self.order)
         if self.how == "away":
             await self.hold(context, around(node, self.order))
-            context.burst(leader.node, 4)
+            context.burst(leader.node, rng.choice((0, 4)))
             await self.hops(2)
         else:
             # The leader must still hear that the follower has all entries.
@@ -81,7 +81,8 @@ class HandoverFault(SteeringFault):
             return await ends() > before
 
         self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)
-        self.take(context, self.held)
+        if rng.random() < 0.5:
+            self.take(context, self.held)
 
     def outcome(self) -> str:
         accepted = "accepted" if self.counts["transfers"] else "refused"
@@ -94,6 +95,7 @@ class Handover(Steering):
 
     name = "handover"
     letter = "I"
+    weight = 3
     injection = HandoverFault
     requires = (HasTransfer, "its leadership cannot be transferred")
     latency_ms = (2, 4)

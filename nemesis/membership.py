@@ -67,6 +67,9 @@ remove the member, the next membership fault does so. Therefore all membership f
 reference.
 """
 
+CHANGING = "changing members"
+"""The name of the queue in which faults of different nemeses wait to change the members."""
+
 DONE = {
     "remove": "removed",
     "learner": "made a learner",
@@ -121,11 +124,12 @@ class MembersFault(ServerFault):
             EnvironmentFailure: no server was available, or no leader made the change in time.
         """
         membership = membership_of(context)
+        await _await_turn(context)
         if self.how in ALONE:
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
-        _allow_exits(context, self.nodes)
+        allow_exits(context, self.nodes)
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
         if self.how == "wipe":
             context.claims.of(STALE).take(STALE, nodes)
@@ -220,6 +224,7 @@ class RaceFault(ServerFault):
             EnvironmentFailure: no change was made in time.
         """
         membership, nodes = membership_of(context), self.order[:2]
+        await _await_turn(context)
 
         async def safe() -> bool:
             if not leaves_majority(context, removed=nodes):
@@ -229,7 +234,7 @@ class RaceFault(ServerFault):
         if not await wait_to_begin(context, "intact disks", safe, BEGIN_LIMIT_S):
             raise EnvironmentFailure("no majority of the voters would keep its data")
         context.claims.of(NO_VOTE).take(MEMBERS, nodes)
-        _allow_exits(context, nodes)
+        allow_exits(context, nodes)
         self.tasks = [
             asyncio.create_task(self._operate(context, membership, node)) for node in nodes
         ]
@@ -263,7 +268,21 @@ class RaceFault(ServerFault):
         return await all_vote(context)
 
 
-def _allow_exits(context: FaultContext, nodes: Collection[str]) -> None:
+async def _await_turn(context: FaultContext) -> None:
+    """Waits until no other fault changes the members. :func:`all_vote` ends the turn.
+
+    Raises:
+        EnvironmentFailure: another fault did not end its changes in time.
+    """
+
+    async def first() -> bool:
+        return context.is_first(CHANGING)
+
+    if not await wait_to_begin(context, "other changes of the members", first, BEGIN_LIMIT_S):
+        raise EnvironmentFailure("another fault was changing the members")
+
+
+def allow_exits(context: FaultContext, nodes: Collection[str]) -> None:
     """Many systems end a server that was removed, or that has lost its data."""
     if not (isinstance(context.target, StaysUp) and context.target.stays_up):
         context.take(MAY_EXIT, nodes)
@@ -288,16 +307,14 @@ async def all_vote(context: FaultContext) -> Proof:
 
     async def over() -> bool:
         nonlocal state, done
-        try:
-            state, done = await _next_step(context)
-        except REFUSED as error:
-            state, done = str(error) or "no answer", False
+        state, done = await try_all_vote(context)
         return done or context.is_late()
 
-    await until(over, UNDO_LIMIT_S)
+    try:
+        await until(over, UNDO_LIMIT_S)
+    finally:
+        context.release(CHANGING)
     if done:
-        for what in (DAMAGED, NO_VOTE):
-            context.claims.of(what).release(MEMBERS)
         return Proof(True, state)
     nodes = context.cluster.nodes
     gone = [node for node in nodes if await state_of(context, node) == "gone"]
@@ -305,11 +322,22 @@ async def all_vote(context: FaultContext) -> Proof:
     return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
 
 
-async def _next_step(context: FaultContext) -> tuple[str, bool]:
+async def try_all_vote(context: FaultContext) -> tuple[str, bool]:
     """Tries once to make all nodes voters.
 
     Returns the voters before this attempt, as text, and whether all nodes were voters already.
     """
+    try:
+        state, done = await _next_step(context)
+    except REFUSED as error:
+        return str(error) or "no answer", False
+    if done:
+        for what in (DAMAGED, NO_VOTE):
+            context.claims.of(what).release(MEMBERS)
+    return state, done
+
+
+async def _next_step(context: FaultContext) -> tuple[str, bool]:
     cluster, membership = context.cluster, membership_of(context)
     stale = context.claims.of(STALE)
     for node in sorted(stale.by_fault.get(STALE, ())):
@@ -360,6 +388,7 @@ class Membership(Family):
     letter = "M"
     least_nodes = 3
     requires = HasMembership, "its members cannot be changed"
+    weight = 3
     injection = MembersFault
     others = dict.fromkeys(["race"], RaceFault)
     variants: Mapping[str, Variant] = {

@@ -81,6 +81,11 @@ class Family:
     variants: Mapping[str, Variant]
     least_nodes = 1
     """The smallest number of nodes for which the nemesis works. A variant may need more."""
+    weight = 1
+    """How many runs ``--guided`` gives this nemesis, compared with others.
+
+    It is higher if the faults can take many different courses.
+    """
     injection: type[Fault]
     """The class of this nemesis's faults: a dataclass with the planned parameters as fields."""
     others: Mapping[str, type[Fault]] = {}

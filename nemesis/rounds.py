@@ -138,7 +138,7 @@ class SteeringFault(RoundsFault):
     async def begin(self, context: FaultContext) -> Resolved:
         """Waits for a leader. A background task makes the rounds."""
         leader = await wait_to_begin(
-            context, "a leader", lambda: self._turn(context), LEADER_WAIT_S, POLL_S
+            context, "a leader", lambda: self.turn(context), LEADER_WAIT_S, POLL_S
         )
         if leader is None:
             raise EnvironmentFailure("there was no leader")
@@ -146,10 +146,9 @@ class SteeringFault(RoundsFault):
         self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
         return Resolved(self.what, {"nodes": self.nodes})
 
-    async def _turn(self, context: FaultContext) -> NodeStatus | None:
+    async def turn(self, context: FaultContext) -> NodeStatus | None:
         """The leader, if there is one and it is this fault's turn."""
-        context.take(STEERING, (STEERING,))
-        if next(iter(context.claims.of(STEERING).by_fault)) != context.id:
+        if not context.is_first(STEERING):
             return None
         leader = await context.leading(ASK_S)
         if leader is None:
@@ -164,7 +163,7 @@ class SteeringFault(RoundsFault):
                     context.release(STEERING)
                     return
                 await asyncio.sleep(POLL_S)
-                leader = None if self.over else await self._turn(context)
+                leader = None if self.over else await self.turn(context)
             # Other faults must not take these links for cut or slow by mistake.
             context.take("cut", self.links)
             context.take(COUNTERS["slow"], self.links)
@@ -270,6 +269,7 @@ class Steering(Family):
     least_nodes = 3
     requires: tuple[type, str] = (HasLeader, "it cannot report its leader")
     by_name_on_real_nodes = True
+    weight = 4
     latency_ms = (2, 8)
 
     def draw(self, draft: Draft) -> dict[str, Value]:

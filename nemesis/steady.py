@@ -124,6 +124,7 @@ class Steady(Steering):
     name = capability = "steady"
     letter = "Y"
     colour = "packet"
+    weight = 2
     injection = FailoverFault
     others = {"split": SplitFault}  # noqa: RUF012
     latency_ms = (1, 4)

@@ -122,6 +122,12 @@ recovery-not-synced: recovery that takes the page cache for the disk
     After a kill, a server confirms entries that it finds in its log, but that were never synced.
 transfer-never-ends: transfers of the leadership without a deadline
     A leader refuses writes for as long as the node that is to follow it cannot be reached.
+read-joins-round: reads that are batched behind one round of heartbeats
+    A read shares the round of heartbeats that an earlier read has already begun.
+duplicate-refused: servers that check their role before they look for duplicates
+    A node that stops leading refuses the copy of a forwarded write that it has accepted.
+change-before-own-term-commit: the error in chapter 4 of Ongaro's dissertation, corrected in 2015
+    A new leader starts a change of membership before it has committed an entry of its own term.
 """.splitlines()
 
 BUGS = tuple(

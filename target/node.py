@@ -189,13 +189,17 @@ class Node:
     def _receive(self, sender: str, message: PeerMessage) -> None:
         match message:
             case Forward(ref, command):
-                if (sender, ref) in self._seen_forwards and "forward-taken-twice" not in self.bugs:
+                accepts = self.raft.role is LEADER and self.raft.transferee is None
+                seen = (sender, ref) in self._seen_forwards and (
+                    accepts or "duplicate-refused" not in self.bugs
+                )
+                if seen and "forward-taken-twice" not in self.bugs:
                     return  # duplicated by the network
                 self._seen_forwards[sender, ref] = None
                 if len(self._seen_forwards) > self.limits.forwards:
                     self.limits.note_reached("forwards")
                     del self._seen_forwards[next(iter(self._seen_forwards))]
-                if self.raft.role is LEADER and self.raft.transferee is None:
+                if accepts:
                     due = self._now_ms + self.config.hold_ms
                     self._held_writes.append(Pending(ref, sender, command, due))
                 else:

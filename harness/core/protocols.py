@@ -352,6 +352,14 @@ class HasHarmlessChoices(HasChoices, Protocol):
     """
 
 
+@runtime_checkable
+class FitsSmallRuns(Protocol):
+    """A target with options that let a run with little data reach its rarely used code."""
+
+    for_small_runs: tuple[str, ...]
+    """These options, as ``NAME=VALUE``. ``--guided`` uses each of them in most of its runs."""
+
+
 @dataclass(frozen=True, slots=True)
 class Containers:
     """Containers of the user in which the servers of a target run.
@@ -514,6 +522,14 @@ class FaultContext:
         None means all things of this kind.
         """
         self.claims.of(what).release(self.id, things)
+
+    def is_first(self, queue: str) -> bool:
+        """Joins a queue of faults that must take turns. Returns whether it is this fault's turn.
+
+        The fault leaves the queue with :meth:`release`.
+        """
+        self.take(queue, (queue,))
+        return next(iter(self.claims.of(queue).by_fault)) == self.id
 
     def held(self, what: str) -> frozenset[Any]:
         """The things of the kind ``what`` that other faults need."""

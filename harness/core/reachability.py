@@ -98,7 +98,7 @@ def isolations(faults: Sequence[FaultRecord], nodes: Collection[str]) -> tuple[I
     Partitions that begin and heal again and again are left out, because it is not known when their
     links worked.
     """
-    if any(fault.kind == "membership" for fault in faults):
+    if any(fault.kind in ("membership", "rivals") for fault in faults):
         return ()
     spans = [
         (fault.began_ns, healing_ns, fault)

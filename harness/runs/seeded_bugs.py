@@ -57,6 +57,10 @@ MIXES: Mapping[str, Mix] = {
     "crashes": Mix(("crash", "bounce"), "brutal"),
     "ties": Mix(("steady",)),
     "handovers": Mix(("handover",)),
+    # Only with five or more nodes does a replaced leader keep a follower.
+    "reads": Mix(("unaware",), nodes=5),
+    "changes": Mix(("rivals",), "brutal"),
+    "shuffles": Mix(("shuffle",), "brutal"),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),
 }

@@ -538,7 +538,9 @@ class Raft(State):
             # them once the first entry of its own term is committed.
             self._reads.early.append((context, requester))
         else:
-            self._reads.wait(WaitingReads(context, requester, self.commit, self.round + 1))
+            joins = "read-joins-round" in self._bugs and self._reads.waiting
+            number = self._reads.waiting[-1].round if joins else self.round + 1
+            self._reads.wait(WaitingReads(context, requester, self.commit, number))
 
     def _confirm_reads(self) -> None:
         if not (self._reads.waiting or self._bugs):

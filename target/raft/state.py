@@ -128,7 +128,8 @@ class State:
         there could be two majorities that share no node (dissertation, section 4.1, with Ongaro's
         correction of 2015).
         """
-        return self.log.term(self.commit) == self.term and (
+        own = self.log.term(self.commit) == self.term
+        return (own or "change-before-own-term-commit" in self._bugs) and (
             self.members.index <= self.commit or "two-changes-at-once" in self._bugs
         )
 

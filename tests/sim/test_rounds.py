@@ -36,7 +36,10 @@ SPEC = RunSpec(
     election_timeout_ms=(100, 150),
     seed=1,
 )
-NEW = ("comeback", "deposed", "survivors", "bounce", "handover", "steady", "crash")
+NEW = (
+    *("comeback", "deposed", "survivors", "bounce", "handover", "steady"),
+    *("unaware", "rivals", "shuffle", "crash"),
+)
 
 
 def run(spec: RunSpec, out: Path) -> RunRecord:
@@ -56,6 +59,19 @@ EXAMPLES = [
     ("read-numbers-restart", "bounce", replace(SPEC, workload="register"), "linearizable"),
     ("transfer-never-ends", "handover:away", SPEC, "availability"),
     ("timeout-not-random", "steady:failover", replace(SPEC, nodes=5), "availability"),
+    ("read-joins-round", "unaware", replace(SPEC, workload="append"), "linearizable"),
+    (
+        "change-before-own-term-commit",
+        "rivals",
+        replace(SPEC, nodes=4, seed=2),
+        "leader-completeness",
+    ),
+    (
+        "duplicate-refused",
+        "shuffle",
+        replace(SPEC, workload="append", options=("sessions=no",), seed=13),
+        "append",
+    ),
     ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
 ]
 
@@ -81,6 +97,17 @@ def test_the_faults_take_turns_and_are_undone(tmp_path: Path) -> None:
     record = run(replace(SPEC, nemeses=NEW, intensity="brutal", time_limit_s=6), tmp_path)
     assert record.ending.exit_code is ExitCode.VALID
     assert all(fault.healed.holds for fault in record.faults)
+
+
+def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:
+    spec = replace(SPEC, nemeses=("rivals", "membership:remove"), intensity="brutal", nodes=5)
+    record = run(replace(spec, time_limit_s=10), tmp_path)
+    assert record.ending.exit_code is ExitCode.VALID
+    removals = [it for it in record.faults if it.kind == "membership" and it.began_ns]
+    rivals = [it for it in record.faults if it.kind == "rivals"]
+    assert any(rival.in_force(it.began_ns or 0) for it in removals for rival in rivals)
+    # A round of the other nemesis would end with all nodes as voters.
+    assert all(it.took_effect.holds for it in removals)
 
 
 def test_the_three_interleavings_occur_inside_the_servers() -> None:
