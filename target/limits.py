@@ -7,7 +7,7 @@ never reach them.
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 
 
 @dataclass(slots=True)
@@ -68,3 +68,8 @@ def random_limits(rng: random.Random) -> Limits:
         if rng.random() < 1 / 3:
             setattr(limits, name, SMALL[name])
     return limits
+
+
+def tiny(limits: Limits) -> Limits:
+    """Limits with which a few writes fill a segment, and most snapshots have several pieces."""
+    return replace(limits, segment_bytes=256, piece_bytes=300)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.target import VERSION
 from harness.target.bugs import BUGS, UnknownBug, resolve
+from harness.target.limits import Limits, tiny
 from harness.target.node import NodeConfig
 from harness.target.raft.ready import Config
 
@@ -85,6 +86,12 @@ def parse(arguments: Sequence[str]) -> Options:
     parser.add_argument("--heartbeat", type=int, default=0, help="milliseconds")
     parser.add_argument("--snapshot-entries", type=int, default=1_000)
     parser.add_argument("--batch-entries", type=int, default=4, help="the most in one message")
+    parser.add_argument(
+        "--limits",
+        choices=("usual", "tiny"),
+        default="usual",
+        help="the size of log segments and of the pieces of a snapshot",
+    )
     parser.add_argument("--seed", help="for the election time-outs")
     parser.add_argument("--bug", action="append", default=[], help="name or number, repeatable")
     parser.add_argument("--version", action="version", version=VERSION)
@@ -121,6 +128,7 @@ def parse(arguments: Sequence[str]) -> Options:
                 batch_entries=max(1, given.batch_entries),
                 trailing=min(200, given.snapshot_entries // 5),
                 bugs=bugs,
+                limits=tiny(Limits()) if given.limits == "tiny" else Limits(),
             ),
             hold_ms=max(600, 2 * own[1]),
             snapshot_entries=given.snapshot_entries,

@@ -69,8 +69,8 @@ class Process:
             for name, address in options.peers.items()
             if name != self.node
         }
-        bugs = options.config.raft.bugs
-        storage = Storage(self.files, bugs=bugs, new_identity=secrets.randbits(62) + 2)
+        raft, identity = options.config.raft, secrets.randbits(62) + 2
+        storage = Storage(self.files, limits=raft.limits, bugs=raft.bugs, new_identity=identity)
         trace = (self.home / "trace.jsonl").open("a", buffering=1)
         # Each start has its own random numbers. Otherwise a cluster whose nodes are all killed
         # together would always elect the same leader again.

@@ -14,11 +14,14 @@ from itertools import count
 
 from harness.core.campaign import RunSummary, State
 from harness.core.plan import RunSpec
+from harness.core.protocols import FitsSmallRuns
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
+from harness.runs import plugins
 from harness.runs.branches import Branch, before, last_branch_ms
 from harness.runs.swarm import swarm
+from harness.runs.system import target_kind
 
 FIRST_RUNS = 8
 """The number of runs before the first variation."""
@@ -33,11 +36,15 @@ FIRST_FAULT_MS = 300
 NEMESES = (3, 4, 5, 6)
 """A new run has one of these numbers of nemeses."""
 MOST_NEMESES = 7
-ALONE_EVERY = 3
-"""With more than :data:`MOST_NEMESES`, each nemesis gets a run alone, one in this number of runs.
+SMALL_SHARE = 0.7
+"""The share of the new runs that have an option of :class:`FitsSmallRuns`."""
+ALONE_EVERY = 2
+"""With more than :data:`MOST_NEMESES`, one in this number of runs has only one nemesis.
 
 Other faults can hide a bug. For example, a new election frees a leader that is stuck.
 """
+CANDIDATES = 24
+"""The settings of a run with one nemesis are the best of this number of random ones."""
 SETTINGS = ("nodes", "rate", "concurrency", "burst", "election_timeout_ms", "intensity")
 MOST_AT_ONCE = 64
 """The most runs that take place at the same time."""
@@ -74,14 +81,22 @@ class GuidedSearch:
         self._kept: dict[State, _Kept] = {}
         self._tried: Counter[str] = Counter()
         """For each nemesis, the number of runs that had it."""
+        self._weights: dict[str, int] = {
+            it: getattr(plugins.nemesis(plugins.variant_of(it)[0]), "weight", 1)
+            for it in spec.nemeses
+        }
+        target, given = target_kind(spec), {it.partition("=")[0] for it in spec.options}
+        small = target.for_small_runs if isinstance(target, FitsSmallRuns) else ()
+        self._small = [it for it in small if it.partition("=")[0] not in given]
+        self._alone: dict[str, list[RunSpec]] = {it: [] for it in spec.nemeses}
+        """For each nemesis, the runs that had no other."""
 
     def __len__(self) -> int:
         return self._runs
 
     def __iter__(self) -> Iterator[RunSpec | None]:
         made: set[RunSpec] = set()
-        every = self._spec.nemeses
-        alone = self._rng.sample(every, len(every)) if len(every) > MOST_NEMESES else []
+        many = len(self._spec.nemeses) > MOST_NEMESES
         for number in range(self._runs):
             # The latest runs are ignored even if they have ended, because that depends on chance.
             while self._learned < number - min(MOST_AT_ONCE, 2 + number // 16):
@@ -89,8 +104,8 @@ class GuidedSearch:
                     self._learn()
                 else:
                     yield None
-            if alone and number % ALONE_EVERY == ALONE_EVERY - 1:
-                spec = replace(self._new(), nemeses=(alone.pop(),))
+            if many and number % ALONE_EVERY == ALONE_EVERY - 1:
+                spec = self._with_one_nemesis()
             elif number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE:
                 spec = self._new()
             else:
@@ -142,9 +157,9 @@ class GuidedSearch:
 
     def _new(self) -> RunSpec:
         """A small run with dense faults, because such a run reaches the most states in a second."""
-        rng, drawn = self._rng, self._drawn()
+        rng, drawn, weights = self._rng, self._drawn(), self._weights
         # The nemeses take turns, so that even a short search has them all.
-        turns = sorted(self._spec.nemeses, key=lambda it: (self._tried[it], rng.random()))
+        turns = sorted(weights, key=lambda it: (self._tried[it] / weights[it], rng.random()))
         spec = replace(
             drawn,
             nodes=drawn.nodes if drawn.names else rng.choice((3, 3, 3, 4, 5)),
@@ -152,8 +167,26 @@ class GuidedSearch:
             election_timeout_ms=rng.choice(((100, 150), (100, 300))),
             intensity="brutal",
             nemeses=tuple(sorted(turns[: rng.choice(NEMESES)])),
+            options=(*drawn.options, *(it for it in self._small if rng.random() < SMALL_SHARE)),
         )
         return self._without_warm_up(spec)
+
+    def _with_one_nemesis(self) -> RunSpec:
+        """A run of the nemesis whose turn it is, with settings that this nemesis has not had yet.
+
+        The workload ``append`` is preferred, because it shows lost writes, repeated writes and
+        stale reads.
+        """
+        rng, weights, alone = self._rng, self._weights, self._alone
+        name = min(weights, key=lambda it: ((len(alone[it]) + 1) / weights[it], rng.random()))
+        had = set[object]().union(*map(_settings, alone[name]))
+
+        def novelty(spec: RunSpec) -> int:
+            return len(_settings(spec) - had) + (spec.workload == "append")
+
+        spec = max((self._new() for _ in range(CANDIDATES)), key=novelty)
+        alone[name].append(replace(spec, nemeses=(name,)))
+        return alone[name][-1]
 
     def _without_warm_up(self, spec: RunSpec) -> RunSpec:
         first = (str(Branch(FIRST_FAULT_MS, spec.seed)),) if spec.nemeses else ()
@@ -204,3 +237,8 @@ class GuidedSearch:
             return spec
         rest = self._rng.sample(spec.nemeses, min(len(spec.nemeses), MOST_NEMESES - 1))
         return replace(spec, nemeses=tuple(sorted((*rest, self._rng.choice(others)))))
+
+
+def _settings(spec: RunSpec) -> set[object]:
+    """The size of the cluster, the workload, and the options of the target."""
+    return {spec.nodes, spec.workload, *spec.options}

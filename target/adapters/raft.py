@@ -36,7 +36,7 @@ from harness.target.adapters.readiness import await_leader
 from harness.target.adapters.versioned import FUNCTIONS, account, key_text
 from harness.target.bugs import UnknownBug, resolve
 from harness.target.driver import Driver
-from harness.target.limits import NAMES, random_limits
+from harness.target.limits import NAMES, random_limits, tiny
 from harness.target.options import CLIENT_PORT, PEER_PORT, parse
 from harness.target.storage import Storage
 from harness.target.trace import Trace
@@ -56,6 +56,7 @@ CHOICES: Mapping[str, tuple[str, ...]] = {
     # "short" sessions end after three writes, and the client begins another one with a new name.
     "sessions": ("yes", "no", "short"),
     "values": ("plain", "awkward"),
+    "limits": ("usual", "tiny"),
 }
 SHORT_SESSION = 3
 AWKWARD: Mapping[Value, Value] = {1: 0, 2: "", 3: "é" * 300, 4: " ", 5: 2**53 + 1}
@@ -86,7 +87,8 @@ class RaftTarget(OperatorRequests):
     trace_file = "trace.jsonl"
     clock_file = "clock.json"
     choices = CHOICES
-    harmless = frozenset(CHOICES)
+    harmless = frozenset(CHOICES) - {"limits"}
+    for_small_runs = ("limits=tiny",)
 
     def __init__(self, options: TargetOptions) -> None:
         """Raises UsageError if the options name a seeded bug that does not exist."""
@@ -103,6 +105,8 @@ class RaftTarget(OperatorRequests):
             self._chosen["values"] == "awkward" and options.workload in CAN_USE_AWKWARD_VALUES
         )
         self._limits = random_limits(derive(options.seed, "limits"))
+        if self._chosen["limits"] == "tiny":
+            self._limits = tiny(self._limits)
 
     @property
     def limits(self) -> Mapping[str, bool]:
@@ -136,6 +140,8 @@ class RaftTarget(OperatorRequests):
         argv += ["--seed", str(self.options.seed)]
         for name in ("snapshot-entries", "batch-entries"):
             argv += [f"--{name}", self._chosen[name]]
+        if self._chosen["limits"] == "tiny":  # Older versions of the server lack this option.
+            argv += ["--limits", "tiny"]
         for bug in self.options.bugs:
             argv += ["--bug", bug]
         env = {"PYTHONPATH": place.code, "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}

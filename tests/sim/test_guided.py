@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections import Counter
 from dataclasses import replace
+from itertools import islice
 
 import pytest
 
@@ -55,8 +57,20 @@ def test_runs_that_reach_a_rare_state_are_varied():
     assert any(abs(it.at_ms - 4321) <= 1 for spec in guided for it in branches_of(spec))
 
 
-def test_each_of_many_nemeses_has_a_run_alone():
-    assert {it.nemeses for it in search(summary, 24)} >= {(it,) for it in NEMESES}
+def test_each_of_many_nemeses_has_runs_alone_by_its_weight_and_with_new_settings():
+    alone = search(summary, 26)[1::2]
+    weights = dict.fromkeys(NEMESES, 1) | {"disk": 4, "membership": 3}
+    assert Counter(name for it in alone for name in it.nemeses) == weights
+    disks = [it for it in alone if it.nemeses == ("disk",)]
+    assert {it.nodes for it in disks} == {3, 4, 5}
+    assert {"sessions=no", "sessions=short"} <= {option for it in disks for option in it.options}
+
+
+def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
+    tiny = ["limits=tiny" in it.options for it in search(summary, 60)]
+    assert 30 < sum(tiny) < 60
+    usual = GuidedSearch(replace(SPEC, options=("limits=usual",)), 8)
+    assert all(it and "limits=tiny" not in it.options for it in islice(usual, 2))
 
 
 def test_runs_that_failed_are_not_varied():
