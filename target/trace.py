@@ -41,6 +41,7 @@ from harness.target.raft.messages import (
     runs,
 )
 from harness.target.raft.ready import Save
+from harness.target.requests import NOT_LEADER, encode
 
 Traced: TypeAlias = Acknowledged | Applied | Committed | Configured | RoleChanged
 
@@ -75,10 +76,14 @@ _FIELDS: dict[type, Callable[[Any], str]] = {
     ReadRequest: lambda it: f'"read","id":{it.context}',
     ReadReply: lambda it: f'"read-ok","id":{it.context},"index":{it.index}',
     Forward: lambda it: f'"forward","id":{it.ref},"sum":"{crc32(it.command, COMMAND):08x}"',
-    ForwardReply: lambda it: f'"forward-ok","id":{it.ref},"content":{crc32(it.answer)}',
+    ForwardReply: lambda it: (
+        f'"forward-ok","id":{it.ref},"content":{crc32(it.answer)}'
+        + ',"refused":true' * (it.answer == _REFUSED)
+    ),
 }
 """The type of a message → a function that returns its kind and fields as JSON."""
 
+_REFUSED: bytes = encode(NOT_LEADER)
 _names = cache(json.dumps)
 
 

@@ -71,6 +71,14 @@ def test_the_cause_is_that_of_the_bug(
     assert (root_cause(record), word in words(record)) == (cause, True), words(record)
 
 
+@pytest.mark.parametrize(("workload", "seed"), [("append", 9), ("cas-register", 4)])
+def test_a_false_refusal_is_not_blamed_on_the_follower(
+    workload: str, seed: int, tmp_path: Path
+) -> None:
+    record = failed(tmp_path, "duplicate-refused", "shuffle", workload, seed, "sessions=no")
+    assert root_cause(record) == ids.APPLIED_TWICE and "A node refused" in words(record)
+
+
 def test_a_duplicated_forward(tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "duplicate", "append", 1, "sessions=no")
     assert root_cause(record) == ids.APPLIED_TWICE and "network" in words(record)

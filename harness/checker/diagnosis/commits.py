@@ -60,7 +60,8 @@ class Commits(Rules):
                 f"the commit index of {node.name}, a {node.role}, went from "
                 f"{node.commit} to {index}.",
             )
-        if node.role != "leader" or index <= self.cluster.top or not term:
+        # A leader that commits its own removal may record its new role first.
+        if node.term not in self._led[node.name][-1:] or index <= self.cluster.top or not term:
             return
         if term < node.term:
             self.report(

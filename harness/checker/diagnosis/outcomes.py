@@ -119,7 +119,9 @@ class Outcomes:
             if changed is None:
                 changed = self._anomaly.kind in TWICE or write.position == second
                 changed = changed or self._was_read(write, first, second)
-            if changed:
+            # Without a session, the second entry can fail just because the first one took effect.
+            fails = write.error == MISMATCH and write.position == second
+            if changed or (fails and not self._requests.has_sessions):
                 mechanism, how = self._how_twice(write, content, first, second)
                 evidence = (
                     f"“{write.words()}” was committed as entry {second}, and before as entry "
@@ -149,6 +151,22 @@ class Outcomes:
             return AGAIN, f"The number of other writes in between is {len(between):,}."
         forwards = self._forwards(write, content)
         leaders = names({it[3] for it in forwards})
+        alike = (it for it in self._changes if (it.call, it.node) == (write.call, write.node))
+        if sum(it.start <= end_of(write) and write.start <= end_of(it) for it in alike) > 1:
+            return (
+                "A write without a session was appended to the log twice.",
+                f"{write.node} had several such writes at once, so their messages look the same.",
+            )
+        refused = [it for it in forwards if it[1:3] in self._requests.refused]
+        if refused and refused in (forwards, forwards[:-1]):
+            again = [it[3] for it in refused if len(self._requests.arrivals[it[1:3]]) > 1]
+            return (
+                "A node refused a forwarded write, but also appended it to its log.",
+                f"It has no session. {names({it[3] for it in refused})} had refused it, so "
+                f"{write.node} tried again."
+                + f" The refused message had reached {names({*again})} more than once."
+                * bool(again),
+            )
         if len(forwards) > 1:
             return (
                 "A follower forwarded a write again although it could already be in the log.",

@@ -24,6 +24,8 @@ class Requests(Rules):
         """Checksum → the time, sender, id and receiver of each forward that was sent."""
         self.arrivals: defaultdict[tuple[str, int], list[int]] = defaultdict(list)
         """The sender and id of a forward → when it arrived."""
+        self.refused: set[tuple[str, int]] = set()
+        """The sender and id of each forward whose refusal arrived."""
         self.answers: defaultdict[str, list[tuple[int, str, Fields]]] = defaultdict(list)
         """Checksum → the time, node and line of each answer."""
         self.has_sessions = False
@@ -48,6 +50,11 @@ class Requests(Rules):
     def got_forward(self, t: int, _node: Node, line: Fields) -> None:
         """Notes the arrival of a forward."""
         self.arrivals[line["from"], line["id"]].append(t)
+
+    def got_forward_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes that a forward was refused."""
+        if line.get("refused"):
+            self.refused.add((node.name, line["id"]))
 
     def reused(self, node: Node, number: int) -> bool:
         """Whether a node had used the id of a forward before its last start."""
