@@ -79,6 +79,12 @@ def test_a_false_refusal_is_not_blamed_on_the_follower(
     assert root_cause(record) == ids.APPLIED_TWICE and "A node refused" in words(record)
 
 
+@pytest.mark.parametrize("seed", [2, 5])
+def test_a_copy_that_is_committed_after_the_wrong_result(seed: int, tmp_path: Path) -> None:
+    record = failed(tmp_path, "forward-taken-twice", "shuffle", "cas-register", seed, "sessions=no")
+    assert root_cause(record) == ids.APPLIED_TWICE, words(record)
+
+
 def test_a_duplicated_forward(tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "duplicate", "append", 1, "sessions=no")
     assert root_cause(record) == ids.APPLIED_TWICE and "network" in words(record)

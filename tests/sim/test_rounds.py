@@ -10,12 +10,13 @@ from pathlib import Path
 import pytest
 
 from benchmarks import interleavings
+from harness.checker.diagnosis.diagnose import diagnose
 from harness.core.cluster import LinkBehaviour
 from harness.core.plan import RunSpec
 from harness.core.protocols import LogStatus
 from harness.core.run import RunRecord
 from harness.core.values import Record
-from harness.core.verdict import ExitCode
+from harness.core.verdict import Anomaly, ExitCode
 from harness.engine.scripts import script_of
 from harness.nemesis.survivors import survivors
 from harness.runs.execute import run_quietly
@@ -97,6 +98,7 @@ def test_the_faults_take_turns_and_are_undone(tmp_path: Path) -> None:
     record = run(replace(SPEC, nemeses=NEW, intensity="brutal", time_limit_s=6), tmp_path)
     assert record.ending.exit_code is ExitCode.VALID
     assert all(fault.healed.holds for fault in record.faults)
+    assert diagnose(record, Anomaly("made up", "")) is None
 
 
 def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:

@@ -80,7 +80,9 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
         special = Exits(cluster, record, until)
     elif anomaly.kind == findings.NO_PRE_VOTE:
         special = PreVotes(cluster, record)
-    complete = replay(record, cluster, [*rules, special], until)
+    # The second entry of a write that took effect twice can come after the wrong result.
+    end = _last_answer(record, anomaly, until) if isinstance(special, Reads) else until
+    complete = replay(record, cluster, [*rules, special], end)
     found = {name: it for group in (*rules, special) for name, it in group.found.items()}
     first = min(found.values(), key=lambda it: it[0].t, default=None)
     # A breach after the first violation in the traces may be a consequence of this violation.
@@ -110,6 +112,12 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
         case _:
             return None
     return _diagnosis([breach]) if breach else None
+
+
+def _last_answer(record: RunRecord, anomaly: Anomaly, until: int) -> int:
+    """When all calls on the anomaly's key that had begun by a time were answered."""
+    calls = (it for it in record.history.operations if it.call.key == anomaly.key)
+    return max([until, *(it.end or 0 for it in calls if it.start <= until)])
 
 
 def _violations(record: RunRecord) -> list[Anomaly]:

@@ -31,10 +31,13 @@ class Elections(Rules):
         self._newer: dict[str, tuple[int, str]] = {}
         """Leader → a newer term that a voter has sent to it, and this voter."""
         self._voters: dict[int, tuple[str, ...]] = {}
+        self._vote_is_from_disk: set[str] = set()
+        """The nodes that have saved no term or vote since their start."""
 
     def on_boot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes the vote on the disk."""
         self._newer.pop(node.name, None)
+        self._vote_is_from_disk.add(node.name)
         if line["vote"] is not None:
             self._saved[line["term"], line["vote"]].add(node.name)
 
@@ -43,13 +46,18 @@ class Elections(Rules):
         term, vote = line["term"], line["vote"]
         if term == node.kept_term and node.kept_vote not in (None, vote):
             now = "no vote" if vote is None else f"a vote for {vote}"
+            hints = {"running": "It had been running since that vote."}
+            if node.name in self._vote_is_from_disk:
+                hints = {"restart": "It had restarted in between, with that vote on its disk."}
             self.report(
                 findings.VOTE_CHANGED,
                 t,
-                "A running node forgot or changed its vote within a term.",
+                "A node forgot or changed its vote within a term.",
                 f"{node.name} saved {now} in term {term}, although it had voted for "
-                f"{node.kept_vote} in this term and had not restarted since.",
+                f"{node.kept_vote} in this term.",
+                hints,
             )
+        self._vote_is_from_disk.discard(node.name)
         if vote is None:
             return
         self._saved[term, vote].add(node.name)

@@ -173,7 +173,7 @@ class Followers(Rules):
             )
             self.report(causes.LOGS_DIVERGE, t, mechanism, evidence)
         elif ours is None:
-            mechanism = "A follower confirmed entries before they were synced to its disk."
+            mechanism = "A follower confirmed entries that it had not stored and synced."
             self.report(causes.NOT_ON_DISK, t, mechanism, f"{did}, but {has}.")
         else:
             self.report(causes.LOGS_DIVERGE, t, KEPT, f"{did}, but {has}.")

@@ -225,7 +225,7 @@ class Outcomes:
         before = [it for it in writes if (it.position or 0) <= (culprit.position or 0)]
         unknown = any(it.outcome is Outcome.INFO for it in self._changes)
         again = any(self._states.changed_by(it[3]) is not False for it in self._repeated())
-        if before and not unknown and not again:
+        if before and not (unknown or again or self._has_stray_entry(culprit)):
             last = max(before, key=lambda it: it.position or 0)
             yield Breach(
                 causes.WRONG_RESULT,
@@ -236,6 +236,21 @@ class Outcomes:
                 f"{culprit.position}. It had applied “{last.words()}” as entry {last.position}, "
                 "and the states of all nodes agree.",
             )
+
+    def _has_stray_entry(self, culprit: Operation) -> bool:
+        """Whether an entry that belongs to no answer may have changed the key before an operation.
+
+        Such an entry can be the copy of a write without a session.
+        """
+        if self._requests.has_sessions:
+            return False
+        answered, commits = {it.position for it in self._writes}, self._cluster.commits
+        since = min(it.start for it in self._changes)
+        indexes = (it for some in self._requests.indexes.values() for it in some)
+        return any(
+            it not in answered and it <= (culprit.position or 0) and commits[it].t >= since
+            for it in indexes
+        )
 
 
 def _value(write: Operation) -> object:

@@ -179,12 +179,12 @@ class Reads(Rules):
         if newer.term == leader.term or commit > leader.log.last:
             return None
         evidence = (
-            f"{name} had not yet committed an entry of its term {leader.term}, so its commit index "
-            f"was still {commit}."
+            f"When the read began, {name} had not yet committed an entry of its term "
+            f"{leader.term}, so its commit index was still {commit}."
         )
         if "none" in hints:
             return Why(causes.OLD_LEADER, UNCONFIRMED, evidence, hints)
-        mechanism = "A new leader allowed a read before it had committed an entry of its own term."
+        mechanism = "A new leader chose a read index before it had committed an entry of its term."
         return Why(causes.NEW_LEADER, mechanism, evidence)
 
     def _unconfirmed(self, leader: Leader, since: int, until: int) -> dict[str, str]:
