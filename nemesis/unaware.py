@@ -31,26 +31,32 @@ class UnawareFault(SteeringFault):
     4. Clients call the old leader and the minority that still follows it.
     5. The answers from step 2 arrive.
 
+    In some rounds, the old leader was just elected, and has not committed an entry yet.
+
     Without a transfer, the far followers time out. The old leader may have stepped down by then.
     """
 
     what = "leaders are replaced without noticing it, and keep their clients"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        fresh = rng.random() < 0.3 and await self._new_leader(context, rng, leader)
+        leader = fresh or leader
         old, followers = leader.node, self.followers(rng, leader.node)
         quorum = majority(len(self.order))
         (heir, *voters), near = followers[:quorum], followers[quorum:]
         far, minority = (heir, *voters), (old, *near)
+        unheard = between((*voters, *near) if fresh else (), (old,))
         if isinstance(context.target, HasTransfer):
-            await self.hold(context, between((heir,), followers))
+            await self.hold(context, unheard | between((heir,), followers))
+            await self.hops(2.5 * bool(fresh))
             with suppress(*REFUSED):
                 await context.target.transfer(context.cluster, heir, ASK_S)
-        await self.hold(context, between(far, minority) | between((heir,), voters))
+        await self.hold(context, unheard | between(far, minority) | between((heir,), voters))
         if rng.random() < 0.8:
             context.burst(rng.choice(minority), rng.randint(2, 6))
         await self.hops(rng.uniform(2.5, 4))
         apart = between(far, minority) | between(minority, far)
-        await self.hold(context, apart)
+        await self.hold(context, unheard | apart)
         new = await self.elected(context, leader, self.latency_ms / 1000)
         if new is None or new.node not in far:
             return
@@ -62,6 +68,19 @@ class UnawareFault(SteeringFault):
         await self.hops(rng.uniform(1.5, 3))
         await self.hold(context, apart - between([it for it in voters if it != new.node], (old,)))
         await self.hops(rng.uniform(2, 4))
+
+    async def _new_leader(
+        self, context: FaultContext, rng: Random, leader: NodeStatus
+    ) -> NodeStatus | None:
+        """Transfers the leadership. Returns the new leader before it has had an answer."""
+        if not isinstance(context.target, HasTransfer):
+            return None
+        with suppress(*REFUSED):
+            await context.target.transfer(
+                context.cluster, self.followers(rng, leader.node)[0], ASK_S
+            )
+            return await self.elected(context, leader, self.latency_ms / 2000)
+        return None
 
     def outcome(self) -> str:
         return f"leaders that had not noticed their successor: {self.counts['unaware']}"

@@ -128,6 +128,8 @@ duplicate-refused: servers that check their role before they look for duplicates
     A node that stops leading refuses the copy of a forwarded write that it has accepted.
 change-before-own-term-commit: the error in chapter 4 of Ongaro's dissertation, corrected in 2015
     A new leader starts a change of membership before it has committed an entry of its own term.
+compacted-append-rejected: followers that look for the previous entry only in their log
+    A follower rejects an append that begins within its snapshot, so the leader repeats it for ever.
 """.splitlines()
 
 BUGS = tuple(

@@ -38,6 +38,12 @@ NOT_BACK = "not_back"
 The harness restarted these servers to undo the fault. The key is present only if everything else
 that the fault did is undone.
 """
+BARE_MAJORITY = "bare_majority"
+"""The name of a figure in the proof of a fault's effect: periods in which it only stopped nodes.
+
+Each has its start and end in nanoseconds since the fault began, and these nodes.
+"""
+
 NOT_DONE = "not_done"
 """A key in the figures of :attr:`FaultRecord.healed`.
 

@@ -60,6 +60,7 @@ MIXES: Mapping[str, Mix] = {
     # Only with five or more nodes does a replaced leader keep a follower.
     "reads": Mix(("unaware",), nodes=5),
     "changes": Mix(("rivals",), "brutal"),
+    "laggards": Mix(("laggard",), "brutal"),
     "shuffles": Mix(("shuffle",), "brutal"),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),

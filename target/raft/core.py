@@ -576,7 +576,9 @@ class Raft(State):
 
     def _on_append(self, sender: str, message: Append) -> None:
         prev = message.prev_index
-        if prev < self.commit:
+        if prev < self.commit and (
+            prev >= self.log.base or "compacted-append-rejected" not in self._bugs
+        ):
             # All logs agree up to the commit index, so this much can be confirmed in any case.
             self._confirm(sender, self.commit, message)
             return

@@ -39,7 +39,7 @@ SPEC = RunSpec(
 )
 NEW = (
     *("comeback", "deposed", "survivors", "bounce", "handover", "steady"),
-    *("unaware", "rivals", "shuffle", "crash"),
+    *("unaware", "rivals", "laggard", "shuffle", "crash"),
 )
 
 
@@ -73,6 +73,7 @@ EXAMPLES = [
         replace(SPEC, workload="append", options=("sessions=no",), seed=13),
         "append",
     ),
+    ("compacted-append-rejected", "laggard", replace(SPEC, time_limit_s=8, seed=4), "availability"),
     ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
 ]
 

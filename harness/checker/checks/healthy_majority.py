@@ -6,8 +6,9 @@ import itertools
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import inf
+from typing import Any
 
-from harness.core.faults import FaultRecord
+from harness.core.faults import BARE_MAJORITY, FaultRecord
 from harness.core.reachability import reachable
 
 STOPS = frozenset({"kill", "pause", "power", "restart", "steady", "handover"})
@@ -77,12 +78,24 @@ def _spans(faults: Sequence[FaultRecord]) -> Iterator[_Span]:
             continue
         until = fault.ended_ns if fault.ended_ns is not None and fault.healed.holds else inf
         if fault.kind != "membership":
-            yield _Span(fault.began_ns or fault.asked_ns, until, fault)
+            yield from _parts(fault, until)
             continue
         yield _Span(_first_request_ns(fault, changes), until, fault)
         if fault.began_ns is not None and fault.resolved.get("how") in WITHOUT_VOTE:
             healing_ns = fault.healing_ns or fault.ended_ns or inf
             yield _Span(fault.began_ns, healing_ns, fault, fault.hit)
+
+
+def _parts(fault: FaultRecord, until: float) -> Iterator[_Span]:
+    """Splits a fault at the periods in which it only stopped some nodes."""
+    since = began = fault.began_ns or fault.asked_ns
+    periods: Any = fault.took_effect.figures.get(BARE_MAJORITY, ())
+    for start, end, down in periods:
+        yield _Span(since, began + start, fault)
+        since = began + end
+        if down:
+            yield _Span(began + start, since, replace(fault, kind="kill", resolved={"nodes": down}))
+    yield _Span(since, until, fault)
 
 
 def _first_request_ns(fault: FaultRecord, changes: Sequence[FaultRecord]) -> int:

@@ -1,0 +1,168 @@
+"""A follower is disturbed while it catches up, and then the majority depends on it.
+
+A cluster usually hides that its leader is stuck with one follower: the others commit, and the next
+snapshot or election frees the follower. With a bare majority, none of that happens.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from random import Random
+
+from harness.core.cluster import HasDisks, StallsDisks
+from harness.core.errors import EnvironmentFailure
+from harness.core.faults import BARE_MAJORITY, Proof
+from harness.core.protocols import (
+    FaultContext,
+    HasCompaction,
+    NodeStatus,
+    ReportsLogs,
+    Resolved,
+    Variant,
+)
+from harness.core.tasks import shielded
+from harness.core.units import SECOND
+from harness.core.values import freeze
+from harness.nemesis.faults import REFUSED, serving, until
+from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault, await_system
+from harness.nemesis.selectors import DOWN, majority
+from harness.nemesis.shapes import around, between
+
+START_S = 0.5
+STALL_S = 0.15
+"""How long a round waits for the follower to reach a file operation."""
+CATCH_UP_S = 7.0
+"""How long the majority depends on the follower at most. The availability check allows less."""
+LONG_S = 1.0
+"""Shorter periods with a bare majority are not recorded."""
+
+
+@dataclass(kw_only=True)
+class LaggardFault(SteeringFault):
+    """Lets a follower fall behind, interrupts its recovery, and then needs it for the majority.
+
+    A round has these steps:
+
+    1. The follower misses many writes. In some rounds, the leader compacts its log. In others, the
+       follower was the leader before, and has a long tail that is not committed.
+    2. The follower begins to catch up. Up to three times, its answers are lost, and it may compact
+       its log and restart. Or it crashes between two file operations.
+    3. Only a bare majority with the follower is connected, until the follower has all entries.
+    """
+
+    what = "followers are disturbed while they catch up, and then needed for the majority"
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.began = 0.0
+        self.periods: list[tuple[int, int, list[str]]] = []
+        """See :data:`BARE_MAJORITY`."""
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        resolved = await super().begin(context)
+        self.began = asyncio.get_running_loop().time()
+        return resolved
+
+    async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        node, *others = self.followers(rng, leader.node)
+        if has_tail := rng.random() < 0.4:
+            node = leader.node
+            await self.hold(context, around(node, self.order))
+            context.burst(node, rng.randint(20, 60))
+            if (new := await self.elected(context, leader)) is None:
+                return
+            leader, others = new, [it for it in self.followers(rng, new.node) if it != node]
+        await self.hold(context, around(node, self.order))
+        for _ in range(2):
+            context.burst(leader.node, rng.randint(4, 8 if has_tail else 20))
+            await self.hops(4)
+        if not has_tail and rng.random() < 0.7:
+            await self._compact(context, leader.node)
+        self.take(context, self.held)
+        for _ in range(rng.randint(1, 3)):
+            await self.hold(context, ())
+            if rng.random() < 0.4:
+                await shielded(self._crash(context, node))
+            else:
+                await self._lose_answers(context, rng, node, leader.node)
+            await self.start(context, (node,))
+            await until(lambda: serving(context, (node,)), min(START_S, context.left_s()), POLL_S)
+        await self._depend_on(context, node, others[majority(len(self.order)) - 2 :])
+
+    async def _compact(self, context: FaultContext, node: str) -> None:
+        if isinstance(context.target, HasCompaction):
+            with suppress(*REFUSED):
+                await context.target.compact(context.cluster, node, ASK_S)
+            await self.hops(1)
+
+    async def _lose_answers(
+        self, context: FaultContext, rng: Random, node: str, leader: str
+    ) -> None:
+        context.burst(leader, 4)  # so that the leader need not wait for its next heartbeat
+        await self.hops(rng.uniform(0.5, 6))
+        await self.hold(context, between((node,), self.order))
+        await self.hops(rng.uniform(1, 4))
+        if rng.random() < 0.6:
+            await self._compact(context, node)
+        if rng.random() < 0.6:
+            await self.kill(context, node)
+        self.take(context, self.held)
+
+    async def _crash(self, context: FaultContext, node: str) -> None:
+        """Kills a server before one of its next file operations, if its disk can stall it."""
+        disks = context.cluster.disks if isinstance(context.cluster, HasDisks) else None
+        if not isinstance(disks, StallsDisks) or context.claims.kinds(context.id) - {STEERING}:
+            return
+        context.take(DOWN, (node,))
+        point = None
+        with suppress(EnvironmentFailure):  # Real nodes have such disks only for disk faults.
+            await until(lambda: disks.stall(node, 0.5), STALL_S, POLL_S)
+            point = await disks.stall(node, 0)
+        if point:
+            self.take_down(context, node)
+            await context.cluster.processes.kill(node)
+        else:
+            context.release(DOWN, (node,))
+
+    async def _depend_on(self, context: FaultContext, node: str, away: list[str]) -> None:
+        """Cuts off the nodes in ``away`` until the follower has all entries that there are now."""
+        target, loop = context.target, asyncio.get_running_loop()
+        assert isinstance(target, ReportsLogs)
+        await self.hold(context, between(away, self.order) | between(self.order, away))
+        since, logs = loop.time(), await target.logs(context.cluster, ASK_S)
+        ends = [(it.last_term, it.last_index) for name, it in logs.items() if name not in away]
+
+        async def caught_up() -> bool:
+            log = (await target.logs(context.cluster, ASK_S)).get(node)
+            return log is not None and all((log.last_term, log.last_index) >= it for it in ends)
+
+        limit_s = min(CATCH_UP_S, context.left_s())
+        self.counts["recoveries"] += await await_system(context, caught_up, limit_s, 2 * POLL_S)
+        if loop.time() >= since + LONG_S:
+            start, end = (round((it - self.began) * SECOND) for it in (since, loop.time()))
+            self.periods.append((start, end, [*away, *self.down]))
+
+    def outcome(self) -> str:
+        counts = self.counts
+        return f"restarts: {counts['kills']}, followers that caught up: {counts['recoveries']}"
+
+    async def prove(self, context: FaultContext) -> Proof:
+        """Also records the long periods with a bare majority."""
+        proof = await super().prove(context)
+        return proof.plus("", **{BARE_MAJORITY: freeze(self.periods)})
+
+
+class Laggard(Steering):
+    """Disturbs a follower while it catches up, and then makes the majority depend on it."""
+
+    name = "laggard"
+    letter = "LA"
+    injection = LaggardFault
+    requires = (ReportsLogs, "its nodes do not report where their logs end")
+    latency_ms = (2, 4)
+    variants: Mapping[str, Variant] = {
+        "follower": Variant("a follower loses answers or crashes while it catches up")
+    }
