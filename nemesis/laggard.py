@@ -6,7 +6,6 @@ snapshot or election frees the follower. With a bare majority, none of that happ
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,30 +13,22 @@ from random import Random
 
 from harness.core.cluster import HasDisks, StallsDisks
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import BARE_MAJORITY, Proof
 from harness.core.protocols import (
     FaultContext,
     HasCompaction,
     NodeStatus,
     ReportsLogs,
-    Resolved,
     Variant,
 )
 from harness.core.tasks import shielded
-from harness.core.units import SECOND
-from harness.core.values import freeze
 from harness.nemesis.faults import REFUSED, serving, until
-from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault, await_system
+from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault
 from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import around, between
 
 START_S = 0.5
 STALL_S = 0.15
 """How long a round waits for the follower to reach a file operation."""
-CATCH_UP_S = 7.0
-"""How long the majority depends on the follower at most. The availability check allows less."""
-LONG_S = 1.0
-"""Shorter periods with a bare majority are not recorded."""
 
 
 @dataclass(kw_only=True)
@@ -54,17 +45,6 @@ class LaggardFault(SteeringFault):
     """
 
     what = "followers are disturbed while they catch up, and then needed for the majority"
-
-    def __post_init__(self) -> None:
-        super().__post_init__()
-        self.began = 0.0
-        self.periods: list[tuple[int, int, list[str]]] = []
-        """See :data:`BARE_MAJORITY`."""
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        resolved = await super().begin(context)
-        self.began = asyncio.get_running_loop().time()
-        return resolved
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         node, *others = self.followers(rng, leader.node)
@@ -129,30 +109,21 @@ class LaggardFault(SteeringFault):
 
     async def _depend_on(self, context: FaultContext, node: str, away: list[str]) -> None:
         """Cuts off the nodes in ``away`` until the follower has all entries that there are now."""
-        target, loop = context.target, asyncio.get_running_loop()
+        target = context.target
         assert isinstance(target, ReportsLogs)
         await self.hold(context, between(away, self.order) | between(self.order, away))
-        since, logs = loop.time(), await target.logs(context.cluster, ASK_S)
+        logs = await target.logs(context.cluster, ASK_S)
         ends = [(it.last_term, it.last_index) for name, it in logs.items() if name not in away]
 
         async def caught_up() -> bool:
             log = (await target.logs(context.cluster, ASK_S)).get(node)
             return log is not None and all((log.last_term, log.last_index) >= it for it in ends)
 
-        limit_s = min(CATCH_UP_S, context.left_s())
-        self.counts["recoveries"] += await await_system(context, caught_up, limit_s, 2 * POLL_S)
-        if loop.time() >= since + LONG_S:
-            start, end = (round((it - self.began) * SECOND) for it in (since, loop.time()))
-            self.periods.append((start, end, [*away, *self.down]))
+        self.counts["recoveries"] += await self.require(context, away, caught_up)
 
     def outcome(self) -> str:
         counts = self.counts
         return f"restarts: {counts['kills']}, followers that caught up: {counts['recoveries']}"
-
-    async def prove(self, context: FaultContext) -> Proof:
-        """Also records the long periods with a bare majority."""
-        proof = await super().prove(context)
-        return proof.plus("", **{BARE_MAJORITY: freeze(self.periods)})
 
 
 class Laggard(Steering):

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 
 from harness.core.cluster import Cluster
@@ -18,7 +19,7 @@ from harness.core.protocols import FaultContext, HasCompaction, HasMembership, N
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.membership import CHANGING, all_vote, allow_exits, membership_of, try_all_vote
-from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault, successor
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -44,6 +45,8 @@ class RivalsFault(SteeringFault):
     4. The voters are split in two halves. The successor is asked to remove nodes of the other half.
        Clients call both halves.
     5. All nodes become voters again.
+
+    In other rounds, a voter misses a promotion, and then the leader is cut off.
     """
 
     what = "leaders without a majority, and their successors, are asked to change the members"
@@ -75,6 +78,9 @@ class RivalsFault(SteeringFault):
         return leader
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        if rng.random() < 0.15:
+            await self._miss_promotion(context, rng, leader)
+            return
         membership, old = membership_of(context), leader.node
         others, spare = self.followers(rng, old), []
         if rng.random() < (0.4, 0.3, 0.7)[min(2, len(others) - 2)]:
@@ -118,6 +124,29 @@ class RivalsFault(SteeringFault):
         for node in (new.node, old):
             context.burst(node, rng.randint(2, 6))
         await self.hops(4)
+
+    async def _miss_promotion(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        """Promotes a node while a voter is cut off. Then a bare majority with both has to elect."""
+        membership, (new, outdated, *others) = (
+            membership_of(context),
+            self.followers(rng, leader.node),
+        )
+        try:
+            await membership.remove_member(context.cluster, new, COMMIT_S)
+            await membership.add_learner(context.cluster, new, COMMIT_S)
+            await asyncio.sleep(SETTLE_S)
+            await self._separate(context, [leader.node, new, *others])
+            await membership.promote(context.cluster, new, COMMIT_S)
+        except REFUSED:
+            return
+        if not (await try_all_vote(context))[1]:
+            return
+        group = [new, outdated, *others][: majority(len(self.order))]
+        await self._separate(context, group)
+        away = [it for it in self.order if it not in group]
+        self.counts["elections"] += await self.require(
+            context, away, partial(successor, context, leader)
+        )
 
     async def _separate(self, context: FaultContext, *groups: Sequence[str]) -> None:
         """Connects only the nodes within each group. Messages that were held so far are lost."""

@@ -10,17 +10,18 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from random import Random
 from typing import TypeVar
 
 from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import BARE_MAJORITY, Proof
 from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Resolved
 from harness.core.rng import derive
-from harness.core.units import MILLISECOND
-from harness.core.values import Value
+from harness.core.units import MILLISECOND, SECOND
+from harness.core.values import Value, freeze
 from harness.nemesis.disk import CrashRiskFault
 from harness.nemesis.faults import Ms, let_go, state_of, stop, until, wait_to_begin
 from harness.nemesis.links import COUNTERS, grown
@@ -36,6 +37,10 @@ POLL_S = 0.015
 ELECTION_S = 2.0
 """How long a round waits for an election."""
 DISTURBED_S = 0.9
+MAJORITY_S = 7.0
+"""How long a round waits for a healthy majority. The availability check allows less time."""
+LONG_S = 1.0
+"""Shorter periods with a bare majority are not recorded."""
 
 T = TypeVar("T")
 
@@ -60,6 +65,12 @@ async def await_system(
         await asyncio.sleep(poll_s)
         if context.claims.kinds(context.id) - {STEERING}:
             disturbed_s += loop.time() - asked
+
+
+async def successor(context: FaultContext, of: NodeStatus) -> NodeStatus | None:
+    """The leader, if it leads a later term than ``of``."""
+    leader = await context.leading(ASK_S)
+    return leader if leader and leader.term > of.term else None
 
 
 @dataclass(kw_only=True)
@@ -126,6 +137,9 @@ class SteeringFault(RoundsFault):
         super().__post_init__()
         self.links = between(self.order, self.order)
         self.held: frozenset[Link] = frozenset()
+        self._began = 0.0
+        self._periods: list[tuple[int, int, list[str]]] = []
+        """See :data:`BARE_MAJORITY`."""
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         """Makes one round. Afterwards all links are released, and killed servers restart."""
@@ -143,6 +157,7 @@ class SteeringFault(RoundsFault):
         if leader is None:
             raise EnvironmentFailure("there was no leader")
         self.before = await context.cluster.network.shaped()
+        self._began = asyncio.get_running_loop().time()
         self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
         return Resolved(self.what, {"nodes": self.nodes})
 
@@ -207,12 +222,23 @@ class SteeringFault(RoundsFault):
         self, context: FaultContext, after: NodeStatus, poll_s: float = POLL_S
     ) -> NodeStatus | None:
         """Waits for a leader in a later term than ``after``. None if none is elected in time."""
-
-        async def later() -> NodeStatus | None:
-            leader = await context.leading(ASK_S)
-            return leader if leader and leader.term > after.term else None
-
+        later = partial(successor, context, after)
         return await await_system(context, later, min(ELECTION_S, context.left_s()), poll_s)
+
+    async def require(
+        self, context: FaultContext, away: Collection[str], done: Callable[[], Awaitable[object]]
+    ) -> bool:
+        """Waits for something that the nodes must achieve without ``away``. Returns if they did.
+
+        All links between these nodes must work. The check ``availability`` judges this time.
+        """
+        loop, limit_s = asyncio.get_running_loop(), min(MAJORITY_S, context.left_s())
+        since = loop.time()
+        answer = await await_system(context, done, limit_s, 2 * POLL_S)
+        if loop.time() >= since + LONG_S:
+            start, end = (round((it - self._began) * SECOND) for it in (since, loop.time()))
+            self._periods.append((start, end, [*away, *self.down]))
+        return bool(answer)
 
     async def time_out(self, context: FaultContext) -> None:
         """Holds all packets until no node follows a leader any more."""
@@ -236,6 +262,8 @@ class SteeringFault(RoundsFault):
         after = await context.cluster.network.shaped()
         held = sum(grown(self.before, after, link, "held") for link in self.links)
         figures: dict[str, Value] = {**self.counts, "held": held}
+        if self._periods:
+            figures[BARE_MAJORITY] = freeze(self._periods)
         if not held:
             return Proof(False, "no packet was held", figures)
         rounds = f"{self.counts['rounds']} round{'s' * (self.counts['rounds'] != 1)}"

@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 
 from harness.core.protocols import FaultContext, HasLeader, HasTransfer, NodeStatus, Variant
 from harness.nemesis.faults import REFUSED
-from harness.nemesis.rounds import ASK_S, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, Steering, SteeringFault, successor
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -31,7 +32,8 @@ class UnawareFault(SteeringFault):
     4. Clients call the old leader and the minority that still follows it.
     5. The answers from step 2 arrive.
 
-    In some rounds, the old leader was just elected, and has not committed an entry yet.
+    In some rounds, the old leader was just elected, and has not committed an entry yet. In others,
+    it only hears nothing, and has to step down so that the followers can elect a successor.
 
     Without a transfer, the far followers time out. The old leader may have stepped down by then.
     """
@@ -39,6 +41,10 @@ class UnawareFault(SteeringFault):
     what = "leaders are replaced without noticing it, and keep their clients"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        if rng.random() < 0.1:
+            await self.hold(context, between(self.order, (leader.node,)))
+            await self.require(context, (leader.node,), partial(successor, context, leader))
+            return
         fresh = rng.random() < 0.3 and await self._new_leader(context, rng, leader)
         leader = fresh or leader
         old, followers = leader.node, self.followers(rng, leader.node)

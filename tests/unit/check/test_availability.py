@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.checks.availability import AvailabilityCheck
-from harness.core.faults import TOO_LATE, FaultRecord, Proof
+from harness.core.faults import BARE_MAJORITY, TOO_LATE, FaultRecord, Proof
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.plan import node_names
 from harness.core.protocols import Evidence, Limits
@@ -140,6 +140,19 @@ def test_periods_with_the_same_majority_are_joined(
     """Each fault covers only 2.5 s of the gap."""
     kill = during(2, 6.5, "kill", nodes=("n1",))
     assert is_violation(3, kill, during(6.5, 12, kind, **resolved)) is wrong
+
+
+@pytest.mark.parametrize(
+    ("until_s", "away", "wrong"),
+    [(9, ("n1",), True), (9, ("n1", "n3"), False), (4, ("n1",), False)],
+)
+def test_only_the_time_with_a_bare_majority_is_judged_during_rounds(
+    until_s: int, away: tuple[str, ...], wrong: bool
+) -> None:
+    rounds = during(2, 12, "laggard", nodes=("n1", "n2", "n3"))
+    proof = PROOF.plus("", **{BARE_MAJORITY: ((SECOND, until_s * SECOND, away),)})
+    assert not is_violation(3, rounds)
+    assert is_violation(3, replace(rounds, bit=proof)) is wrong
 
 
 def test_periods_are_not_joined_across_a_loss_of_the_majority_or_a_new_cut() -> None:
