@@ -14,6 +14,9 @@ from harness.core.run import RunRecord
 from harness.core.verdict import gravest
 from harness.runs.execute import run_quietly
 from harness.runs.prepare import prepare
+from harness.target.raft.core import Raft
+from harness.target.raft.messages import Message, ReadRequest
+from harness.target.raft.ready import LEADER
 
 
 def failed(
@@ -22,7 +25,7 @@ def failed(
     spec = RunSpec(
         runtime="sim",
         nodes=3,
-        bugs=(bug,),
+        bugs=(bug,) if bug else (),
         nemeses=tuple(nemesis.split(",")),
         workload=workload,
         options=options,
@@ -83,6 +86,21 @@ def test_a_false_refusal_is_not_blamed_on_the_follower(
 def test_a_copy_that_is_committed_after_the_wrong_result(seed: int, tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "shuffle", "cas-register", seed, "sessions=no")
     assert root_cause(record) == ids.APPLIED_TWICE, words(record)
+
+
+def test_a_read_index_from_a_node_that_does_not_lead(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    step = Raft.step
+
+    def always_answer(self: Raft, sender: str, message: Message) -> None:
+        if isinstance(message, ReadRequest) and self.role is not LEADER:
+            self._answer_read(message.context, sender, self.commit)
+        step(self, sender, message)
+
+    monkeypatch.setattr(Raft, "step", always_answer)
+    record = failed(tmp_path, "", "shuffle", "append", 3)
+    assert "was not the leader" in words(record)
 
 
 def test_a_duplicated_forward(tmp_path: Path) -> None:

@@ -150,6 +150,13 @@ class Reads(Rules):
                 f"{node} had used the id {number} again, and got the answer to its first use."
             )
             return Why(causes.OLD_READ_INDEX, EARLIER_REQUEST, evidence)
+        roles = [
+            self._last(name, "role", arrived[0] - 1),
+            *self._during(name, "role", arrived[0], sent[0]),
+        ]
+        if all(it and it[1] != "leader" for it in roles):
+            mechanism = "A node that was not the leader answered a request for a read index."
+            return Why(causes.OLD_LEADER, mechanism, f"{name} had given it the index {given}.")
         terms = [it for it in self.cluster.leaders.values() if it.node == name and it.t <= sent[0]]
         why = self._by_leader(terms[-1], index, arrived[0], sent[0]) if terms else None
         return why and why._replace(
