@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Variant
+from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.nemesis.faults import until
-from harness.nemesis.rounds import ASK_S, ELECTION_S, POLL_S, Late, Steering, SteeringFault
+from harness.nemesis.rounds import ELECTION_S, POLL_S, Late, Steering, SteeringFault, follows
 from harness.nemesis.shapes import between
 
 
@@ -46,20 +46,14 @@ class BounceFault(SteeringFault):
             late = self.take(context, answers)
             await self.hold(context, ())
             await self.start(context, (node,))
-            follows = partial(_follows, context, node, leader.node)
-            if not await until(follows, min(ELECTION_S / 2, context.left_s()), POLL_S):
+            is_back = partial(follows, context, node, leader.node)
+            if not await until(is_back, min(ELECTION_S / 2, context.left_s()), POLL_S):
                 return
 
     def outcome(self) -> str:
         late = self.counts["late"]
         words = f"restarts: {self.counts['kills']}"
         return words + (f", messages that reached the next process: {late}" * bool(late))
-
-
-async def _follows(context: FaultContext, node: str, leader: str) -> bool:
-    assert isinstance(context.target, HasLeader)
-    status = (await context.target.statuses(context.cluster, ASK_S)).get(node)
-    return status is not None and status.leader == leader
 
 
 class Bounce(Steering):

@@ -67,6 +67,13 @@ async def await_system(
             disturbed_s += loop.time() - asked
 
 
+async def follows(context: FaultContext, node: str, leader: str) -> bool:
+    """Whether a node answers, and takes ``leader`` for the leader."""
+    assert isinstance(context.target, HasLeader)
+    status = (await context.target.statuses(context.cluster, ASK_S)).get(node)
+    return status is not None and status.leader == leader
+
+
 async def successor(context: FaultContext, of: NodeStatus) -> NodeStatus | None:
     """The leader, if it leads a later term than ``of``."""
     leader = await context.leading(ASK_S)

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from harness.core.protocols import FaultContext, HasLeader, HasTransfer, NodeStatus, Variant
+from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Variant
 from harness.nemesis.faults import REFUSED
-from harness.nemesis.rounds import ASK_S, Steering, SteeringFault, successor
+from harness.nemesis.rounds import ASK_S, Steering, SteeringFault, follows, successor
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -68,7 +68,7 @@ class UnawareFault(SteeringFault):
             return
         context.burst(new.node, rng.randint(4, 12))
         await self.hops(rng.uniform(5, 8))
-        self.counts["unaware"] += await _leads(context, old)
+        self.counts["unaware"] += await follows(context, old, old)
         for node in minority:
             context.burst(node, rng.randint(3, 8))
         await self.hops(rng.uniform(1.5, 3))
@@ -90,12 +90,6 @@ class UnawareFault(SteeringFault):
 
     def outcome(self) -> str:
         return f"leaders that had not noticed their successor: {self.counts['unaware']}"
-
-
-async def _leads(context: FaultContext, node: str) -> bool:
-    assert isinstance(context.target, HasLeader)
-    status = (await context.target.statuses(context.cluster, ASK_S)).get(node)
-    return status is not None and status.leader == node
 
 
 class Unaware(Steering):
