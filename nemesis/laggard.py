@@ -29,6 +29,11 @@ from harness.nemesis.shapes import around, between
 START_S = 0.5
 STALL_S = 0.15
 """How long a round waits for the follower to reach a file operation."""
+ALL_SHARE = 0.25
+"""The share of the rounds that end with all nodes connected.
+
+If a follower does not even answer, a bare majority elects another leader, which hides the bug.
+"""
 
 
 @dataclass(kw_only=True)
@@ -42,6 +47,7 @@ class LaggardFault(SteeringFault):
     2. The follower begins to catch up. Up to three times, its answers are lost, and it may compact
        its log and restart. Or it crashes between two file operations.
     3. Only a bare majority with the follower is connected, until the follower has all entries.
+       In some rounds, all nodes stay connected.
     """
 
     what = "followers are disturbed while they catch up, and then needed for the majority"
@@ -70,7 +76,8 @@ class LaggardFault(SteeringFault):
                 await self._lose_answers(context, rng, node, leader.node)
             await self.start(context, (node,))
             await until(lambda: serving(context, (node,)), min(START_S, context.left_s()), POLL_S)
-        await self._depend_on(context, node, others[majority(len(self.order)) - 2 :])
+        away = others[majority(len(self.order)) - 2 :]
+        await self._depend_on(context, node, [] if rng.random() < ALL_SHARE else away)
 
     async def _compact(self, context: FaultContext, node: str) -> None:
         if isinstance(context.target, HasCompaction):

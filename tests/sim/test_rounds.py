@@ -73,7 +73,7 @@ EXAMPLES = [
         replace(SPEC, workload="append", options=("sessions=no",), seed=13),
         "append",
     ),
-    ("compacted-append-rejected", "laggard", replace(SPEC, time_limit_s=8, seed=4), "availability"),
+    ("compacted-append-rejected", "laggard", replace(SPEC, time_limit_s=8, seed=5), "availability"),
     ("recovery-not-synced", "crash", replace(SPEC, seed=10), "monotonic-state"),
 ]
 
@@ -89,6 +89,15 @@ def test_a_run_fails_with_the_bug_and_passes_without_it(
     assert correct.ending.exit_code is ExitCode.VALID
     assert all(fault.proven for fault in correct.faults)
     assert check in found_by(run(replace(spec, bugs=(bug,)), tmp_path))
+
+
+def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
+    """The majority needs a follower whose snapshot has more than a hundred pieces."""
+    options = ("batch-entries=64", "sessions=short", "limits=tiny")
+    spec = replace(SPEC, nemeses=("laggard",), intensity="brutal", options=options, workload="lock")
+    record = run(replace(spec, nodes=4, concurrency=20, rate=100, time_limit_s=15), tmp_path)
+    (result,) = (it for it in record.results if it.checker == "availability")
+    assert int(str(result.figures["longest_ms"])) > 2000 and not result.anomalies
 
 
 def test_all_includes_the_faults_in_the_simulation() -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator, Sequence
 
+from harness.checker.checks.catching_up import CatchingUp
 from harness.checker.checks.healthy_majority import Window, windows
 from harness.checker.checks.results import counted, result_of
 from harness.core import findings
@@ -32,6 +33,9 @@ LEAST_NS = 2 * SECOND
 LEAST_CALLS = 3
 """A period without answers is a violation only if at least this many writes were sent in it."""
 
+LEAST_TURNS = 10
+"""If the node that serves changes this often, changes of the leader cannot explain it."""
+
 
 class AvailabilityCheck:
     """Reports a healthy majority, or a single node in it, that answered no write for too long.
@@ -51,21 +55,22 @@ class AvailabilityCheck:
             writes = of_form(writes, lambda it: not only_reads(it.call))
         found: list[Anomaly] = []
         longest = checked = 0
+        catching_up = CatchingUp(evidence)
         # After the last write was called, no answer is due.
         last = writes[-1].start if writes else 0
         for window in windows(evidence.faults, evidence.nodes, last):
             if window.until - window.since < bound:
                 continue
             checked += 1
-            found += _silent_nodes(writes, window, bound)
-            for since, until in _silences(writes, window):
-                longest = max(longest, until - since)
-                if until - since <= bound:
-                    continue
-                sent = between(writes, "start", since, until - bound // 2 - 1)
-                called = [it for it in sent if it.node in window.healthy]
-                if len(called) >= LEAST_CALLS:
-                    found.append(_no_service(window, since, until, called))
+            found += _silent_nodes(writes, window, bound, catching_up)
+            found += _refusing_nodes(writes, window, bound)
+            for silence in _silences(writes, window):
+                longest = max(longest, silence[1] - silence[0])
+                for since, until in _standstills(*silence, window, bound, catching_up):
+                    sent = between(writes, "start", since, until - bound // 2 - 1)
+                    called = [it for it in sent if it.node in window.healthy]
+                    if len(called) >= LEAST_CALLS:
+                        found.append(_no_service(window, since, until, called))
         scope = f"{counted(checked, 'period')} of at least {show_ms(bound)} with a healthy majority"
         figures = {"windows": checked, "longest_ms": longest // MILLISECOND}
         return result_of(self.name, iter(found), scope, None, figures)
@@ -86,7 +91,19 @@ def _anomaly(kind: str, sentence: str, first: Operation, at_ns: int) -> Anomaly:
     return Anomaly(kind, sentence, (first.index,), first.index, (sentence,), at_ns=at_ns)
 
 
-def _silent_nodes(writes: Sequence[Operation], window: Window, bound: int) -> Iterator[Anomaly]:
+def _standstills(
+    since: int, until: int, window: Window, bound: int, catching_up: CatchingUp
+) -> list[tuple[int, int]]:
+    """The parts of a period that are longer than ``bound``, and in which no node caught up."""
+    if until - since <= bound:
+        return []
+    steps = (it for it in catching_up.steps(window) if since < it < until)
+    return [it for it in itertools.pairwise([since, *steps, until]) if it[1] - it[0] > bound]
+
+
+def _silent_nodes(
+    writes: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
+) -> Iterator[Anomaly]:
     """Finds healthy nodes that answered no write for longer than ``bound`` (nanoseconds)."""
     during = between(writes, "start", window.since, window.until - 1)
     if History(during).outcomes()[2] < LEAST_CALLS:
@@ -95,15 +112,52 @@ def _silent_nodes(writes: Sequence[Operation], window: Window, bound: int) -> It
         own = [it for it in during if it.node == node]
         for answered, group in itertools.groupby(own, lambda it: it.outcome is not Outcome.INFO):
             called = list(group)
-            lasted = called[-1].start - called[0].start
-            if not answered and len(called) >= LEAST_CALLS and lasted > bound:
+            since, until = called[0].start, called[-1].start
+            if answered or len(called) < LEAST_CALLS:
+                continue
+            if _standstills(since, until, window, bound, catching_up):
                 yield _anomaly(
                     findings.NO_SERVICE_AT_A_NODE,
-                    f"{node} did not answer {counted(len(called), 'write')} in {show_ms(lasted)}, "
-                    "although it was running and connected to a majority.",
+                    f"{node} did not answer {counted(len(called), 'write')} in "
+                    f"{show_ms(until - since)}, although it was running and connected to a "
+                    "majority.",
                     called[0],
-                    called[-1].start,
+                    until,
                 )
+
+
+def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> Iterator[Anomaly]:
+    """Finds healthy nodes that refused all writes for longer than ``bound`` while others served.
+
+    A node may refuse if it has no link to the leader, or if only leaders serve in this system. So
+    all voters must be linked, and two other nodes must have served in turns.
+    """
+    if window.cut or window.healthy != window.voters:
+        return
+    during = between(writes, "start", window.since, window.until - 1)
+    for node in sorted(window.healthy):
+        own = [it for it in during if it.node == node]
+        for is_served, group in itertools.groupby(own, _is_served):
+            called = list(group)
+            since, until = called[0].start, called[-1].start
+            refused = sum(it.outcome is Outcome.FAIL for it in called)
+            if is_served or refused < LEAST_CALLS or until - since <= bound:
+                continue
+            others = [it for it in between(during, "start", since, until) if _is_served(it)]
+            turns = sum(one.node != other.node for one, other in itertools.pairwise(others))
+            if turns >= LEAST_TURNS and others[0].start + bound < others[-1].start:
+                yield _anomaly(
+                    findings.NO_SERVICE_AT_A_NODE,
+                    f"{node} served none of {counted(len(called), 'write')} in "
+                    f"{show_ms(until - since)}, although it was connected to all other nodes and "
+                    "they served.",
+                    called[0],
+                    until,
+                )
+
+
+def _is_served(write: Operation) -> bool:
+    return write.outcome is Outcome.OK or write.error == MISMATCH
 
 
 def _silences(writes: Sequence[Operation], window: Window) -> Iterator[tuple[int, int]]:
@@ -111,6 +165,6 @@ def _silences(writes: Sequence[Operation], window: Window) -> Iterator[tuple[int
     answers = sorted(
         it.end
         for it in between(writes, "end", window.since, window.until - 1)
-        if it.end is not None and (it.outcome is Outcome.OK or it.error == MISMATCH)
+        if it.end is not None and _is_served(it)
     )
     return itertools.pairwise([window.since, *answers, window.until])

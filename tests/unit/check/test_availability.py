@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +16,8 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Verdict
+from tests.unit.check.lines import durable
+from tests.unit.check.make import write_traces
 
 NODES = ("n1", "n2", "n3")
 PROOF = Proof(True, "")
@@ -200,3 +204,74 @@ def test_a_fault_that_only_waited_for_a_leader_is_no_excuse() -> None:
     waited = replace(during(2, 12, "kill"), began_ns=None, bit=TOO_LATE)
     assert is_violation(3, waited)
     assert not is_violation(3, replace(waited, kind="membership"))
+
+
+def pieces(folder: Path, offsets: Iterable[int]) -> dict[str, Path]:
+    """A trace in which n3 gets a piece of a snapshot each second from 4 s on."""
+    piece = {"node": "n3", "e": "message", "from": "n2", "kind": "snapshot", "index": 9}
+    return write_traces(
+        folder, [{**piece, "t": t * SECOND, "offset": it} for t, it in enumerate(offsets, 4)]
+    )
+
+
+def entries(folder: Path, delay_ns: int) -> dict[str, Path]:
+    """Traces in which n3 saves an entry each second from 4 s on, some time after n2."""
+    return write_traces(
+        folder,
+        [
+            durable(t * SECOND - early, node, t, [[t, t, 1]])
+            for node, early in (("n2", delay_ns), ("n3", 0))
+            for t in range(4, 9)
+        ],
+    )
+
+
+@pytest.mark.parametrize(
+    ("traces", "wrong"),
+    [
+        (lambda it: pieces(it, range(5)), False),
+        (lambda it: pieces(it, (0, 1, 0, 1, 0)), True),
+        (lambda it: entries(it, 3 * SECOND), False),
+        (lambda it: entries(it, 1000), True),
+    ],
+    ids=["a snapshot", "a snapshot that repeats itself", "old entries", "new entries"],
+)
+def test_a_majority_may_wait_for_a_node_that_catches_up(
+    traces: Callable[[Path], dict[str, Path]], tmp_path: Path, *, wrong: bool
+) -> None:
+    kill = fault("kill", nodes=("n1",))
+    evidence = Evidence(writes(GAP), NODES, traces=traces(tmp_path), faults=(kill,))
+    assert (AvailabilityCheck().check(evidence, Limits()).verdict is Verdict.INVALID) is wrong
+
+
+@pytest.mark.parametrize(
+    ("serving", "faults", "wrong"),
+    [
+        (("n1", "n2"), (), True),
+        (("n1",), (), False),
+        (
+            ("n1", "n2"),
+            (
+                replace(
+                    fault("partition", drops=freeze({"n1": ["n3"]})),
+                    began_ns=1,
+                    ended_ns=20 * SECOND,
+                ),
+            ),
+            False,
+        ),
+    ],
+    ids=["followers serve", "only the leader serves", "the node may lack a link to the leader"],
+)
+def test_a_node_that_refuses_every_write(
+    serving: tuple[str, ...], faults: tuple[FaultRecord, ...], *, wrong: bool
+) -> None:
+    answered = [replace(it, node=NODES[it.index % 3]) for it in writes((range(140),)).operations]
+    history = History(
+        [
+            it if it.node in serving else replace(it, outcome=Outcome.FAIL, error="no_leader")
+            for it in answered
+        ]
+    )
+    result = AvailabilityCheck().check(Evidence(history, NODES, faults=faults), Limits())
+    assert [it.sentence[:14] for it in result.anomalies] == ["n3 served none"] * wrong
