@@ -84,6 +84,7 @@ class Driver:
         self.node = Node(config, boot, rng, host.monotonic_ms())
         members = self.node.raft.members.current
         trace.boot(boot, self.node.state_machine.fingerprint, self.bugs, members)
+        storage.files.report_to(trace.changed)
         self._trace_parts(boot.snapshot.index)
         self._events: list[Event] = []
         self._clients: dict[int, Respond] = {}

@@ -42,6 +42,7 @@ section 6.3).
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Mapping
 from zlib import crc32
 
@@ -147,9 +148,17 @@ class StateMachine:
     def parts(self) -> dict[str, tuple[int, int]]:
         """The number of items and a hash for each part, which show where two states differ."""
         sessions = sum(self._session_hashes.values()) & _MASK
+        numbers = sum([it.seq for it in self._sessions.values() if type(it.seq) is int])
+        counts: Counter[str] = Counter()
+        for key, kind in self._types.items():
+            counts[f"{kind}s"] += 1
+            if isinstance(value := self._values[key], list) and kind in _COLLECTIONS:
+                counts[f"elements in {kind}s"] += len(value)
         return {
             "keys": (len(self._types), (self.fingerprint - sessions) & _MASK),
+            **{name: (count, 0) for name, count in counts.items()},
             "sessions": (len(self._sessions), sessions),
+            "last request numbers": (len(self._sessions), numbers & _MASK),
         }
 
     def _remember(self, session: str, last: Result) -> None:

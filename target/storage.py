@@ -44,6 +44,7 @@ from harness.target.limits import Limits
 from harness.target.node import Boot
 from harness.target.raft.messages import Entry, HardState, Snapshot
 from harness.target.raft.ready import Save
+from harness.target.traced_files import TracedFiles
 
 if TYPE_CHECKING:
     from harness.core.simulation import Files
@@ -146,7 +147,7 @@ class Storage:
         self.syncs = 0
         self.repaired = 0
         """The size of the torn tail that was removed at the start, in bytes."""
-        self._files = files
+        self._files = self.files = TracedFiles(files)
         self._limits = limits or Limits()
         self._bugs = bugs
         self._new_identity = new_identity

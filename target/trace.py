@@ -158,6 +158,10 @@ class Trace:
         shown = ",".join(f'["{name}",{count},"{it:x}"]' for name, (count, it) in parts.items())
         self._line("parts", f'"index":{index},"parts":[{shown}]')
 
+    def changed(self, operation: str, name: str, size: int) -> None:
+        """Writes a change of a file. The names of the node's files need no escaping."""
+        self._line("file", f'"op":"{operation}","name":"{name}","size":{size}')
+
     def sent(self, to: tuple[str, ...], message: PeerMessage) -> None:
         """Writes a message just before it is sent."""
         if fields := _FIELDS.get(type(message)):

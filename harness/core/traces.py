@@ -27,11 +27,12 @@ class Decoder:
 JSON = Decoder(json.loads, (ValueError, RecursionError))
 
 
-_MESSAGE = re.compile(rb'\n\{"t":\d+,"node":"[^"\n]*","e":"(?:message|parts)",[^{\n]*\}(?=\n)')
+_MESSAGE = re.compile(rb'\n\{"t":\d+,"node":"[^"\n]*","e":"(?:message|parts|file)",[^{\n]*\}(?=\n)')
+_IS_OPTIONAL = re.compile(rb'"e":"(?:message|file)"').search
 
 
 def without_messages(trace: bytes) -> bytes:
-    """A trace without its optional ``message`` and ``parts`` lines, which change no verdict."""
+    """A trace without its optional lines, which change no verdict."""
     return _MESSAGE.sub(b"", trace)
 
 
@@ -63,7 +64,7 @@ def read_trace(
     If a crash cut off a line, the line is left out. The restarted server appends to the same file,
     so its event ``boot`` may follow on the same line. This event is still read.
 
-    Without ``messages``, the reader may skip ``message`` lines to save time.
+    Without ``messages``, the reader may skip ``message`` and ``file`` lines to save time.
 
     Raises:
         TraceDamage: a line is not an object with ``t``, ``node`` and ``e``, a time goes back, or a
@@ -75,7 +76,7 @@ def read_trace(
     with path.open("rb") as file:
         for number, raw in enumerate(file, start=1):
             # A second brace may begin another event, after a line that was cut off.
-            skipped = not messages and raw.find(b'"e":"message"') > 0 and raw.rfind(b"{") == 0
+            skipped = not messages and _IS_OPTIONAL(raw) and raw.rfind(b"{") == 0
             if skipped or raw.isspace():
                 continue
             data = _parse(raw, decoder)

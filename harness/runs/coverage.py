@@ -92,7 +92,7 @@ class _Cluster:
             times.append(self.now_ms)
 
     def read(self, lines: Iterable[TraceLine]) -> None:
-        for line in lines:
+        for line in (it for it in lines if it.e != "file"):
             self.lines += 1
             self.now_ms = (line.t - self._origin_ns) // MILLISECOND
             node, fields = self._nodes.get(line.node), line.fields

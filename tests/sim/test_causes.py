@@ -14,9 +14,13 @@ from harness.core.run import RunRecord
 from harness.core.verdict import gravest
 from harness.runs.execute import run_quietly
 from harness.runs.prepare import prepare
+from harness.target.node import Node
 from harness.target.raft.core import Raft
 from harness.target.raft.messages import Message, ReadRequest
 from harness.target.raft.ready import LEADER
+from harness.target.requests import Pending
+from harness.target.state_machine import Result
+from harness.target.storage import Storage
 
 
 def failed(
@@ -112,3 +116,35 @@ def test_a_duplicated_forward(tmp_path: Path) -> None:
 def test_stale_reads_have_a_cause_without_traces_and_leaders(seed: int, tmp_path: Path) -> None:
     record = failed(tmp_path, "local-read-follower", "partition", "register", seed)
     assert "The answer came from" in words(replace(record, traces={}, roles=()))
+
+
+def test_a_removed_segment_that_was_still_needed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    add_segment = Storage._add_segment
+
+    def forget_the_entries(self: Storage) -> None:
+        for segment in self._segments:
+            segment.last = 0
+        add_segment(self)
+
+    monkeypatch.setattr(Storage, "_add_segment", forget_the_entries)
+    record = failed(tmp_path, "", "bounce", "append", 1, "limits=tiny", "snapshot-entries=5")
+    assert "no snapshot covers" in words(record)
+
+
+def test_the_place_of_a_torn_tail(tmp_path: Path) -> None:
+    record = failed(tmp_path, "torn-tail-refused", "crash:power", "append", 1)
+    assert "takes the torn tail" in words(record)
+
+
+def test_two_writes_with_one_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    acknowledge = Node._acknowledge
+
+    def answer_equal_writes(self: Node, pending: Pending, result: Result) -> None:
+        for one in (pending, *self._pop_repeated(pending.command)):
+            acknowledge(self, one, result)
+
+    monkeypatch.setattr(Node, "_acknowledge", answer_equal_writes)
+    record = failed(tmp_path, "", "shuffle", "unique-ids", 1, "sessions=no")
+    assert root_cause(record) == ids.WRONG_ANSWER and "taken for one request" in words(record)

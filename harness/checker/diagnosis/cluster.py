@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from harness.checker.diagnosis.files import REPLACED, RESET, Files
 from harness.checker.invariants.node import DurableLog, NodeView
 
 Fields: TypeAlias = Mapping[str, Any]
@@ -24,12 +25,14 @@ class Node(NodeView):
         started: when its server last started, in run nanoseconds.
         emptied: when it last started on an empty disk. None if it never lost its disk.
         stepped_down: it has just stopped leading, so its next commit may still be a leader's.
+        files: what it did with its files.
     """
 
     role: str = "follower"
     started: int = 0
     emptied: int | None = None
     stepped_down: bool = False
+    files: Files = field(default_factory=Files)
 
     @property
     def end(self) -> tuple[int, int]:
@@ -39,12 +42,13 @@ class Node(NodeView):
 
 @dataclass(slots=True)
 class Leader:
-    """The leader of a term. ``log`` is the log that it had at its election."""
+    """The leader of a term. ``log`` and ``commit`` are those that it had at its election."""
 
     node: str
     term: int
     t: int
     log: DurableLog
+    commit: int
 
     def term_at(self, index: int) -> int | None:
         """The term of its entry at ``index``, once it has one. None if that is in a snapshot."""
@@ -103,10 +107,11 @@ class Cluster:
     def boot(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``boot`` line."""
         if node.booted and line.get("identity", 0) != node.identity:
-            node.emptied = t
+            node.emptied, node.files = t, Files()
         node.started_on(line.get("identity", 0))
         node.booted, node.started, node.role, node.stepped_down = True, t, "follower", False
         node.log = log_at_boot(line)
+        node.files.started(node.log.snapshot, node.log.last)
         node.term = node.kept_term = line["term"]
         node.kept_vote = line["vote"]
         node.commit = node.applied = node.log.snapshot
@@ -122,15 +127,25 @@ class Cluster:
         if node.role == "leader" and node.term not in self.leaders:
             log = node.log
             copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
-            self.leaders[node.term] = Leader(node.name, node.term, t, copy)
+            self.leaders[node.term] = Leader(node.name, node.term, t, copy, node.commit)
 
     def vote(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``vote`` line."""
         node.kept_term, node.kept_vote = line["term"], line["vote"]
+        node.files.saved("saved its term and vote")
+
+    def file(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a ``file`` line."""
+        node.files.change(line["op"], line["name"], line["size"])
 
     def durable(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``durable`` line."""
-        node.log.replace_from(line["from"], line["log"], line.get("sums"))
+        first, before = line["from"], node.log.last
+        node.log.replace_from(first, line["log"], line.get("sums"))
+        did = REPLACED if first <= before else "appended"
+        entries = f"{did} the entries {first} to {node.log.last}"
+        node.files.saved(entries if line["log"] else f"{RESET} {first - 1}")
+        node.files.replace_entries(first, node.log.last)
         self._note_entries(node, line["from"])
         if node.configs and node.configs[-1][0] >= line["from"]:
             index, voters = node.configs[-1]
@@ -150,6 +165,7 @@ class Cluster:
     def snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``snapshot`` line."""
         node.log.compact(line["index"], line["term"])
+        node.files.compacted(line["index"])
 
     def config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``config`` line."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.elections import EMPTIED, NO_VOTER, hints_of
+from harness.checker.diagnosis.elections import EMPTIED, ITSELF, NO_VOTER, counts_itself, hints_of
 from harness.checker.diagnosis.rule import Rules, names
 from harness.checker.invariants.majority import quorums
 from harness.core import causes, findings
@@ -110,7 +110,7 @@ class Commits(Rules):
         earlier = (self._reached(node, it, CONFIRMED, index) for it in self._led[node.name][:-1])
         late = self._reached(node, term, LATE, index)
         more = {
-            NO_VOTER: had - {*voters},
+            NO_VOTER: had - {*voters, node.name},
             EMPTIED: lost,
             "confirmed this index in an answer of an earlier term, which arrived late": late,
             "confirmed this index only during an earlier leadership of this node": {
@@ -121,7 +121,7 @@ class Commits(Rules):
         }
         hints = hints_of(more, valid, len(voters))
         if node.name not in voters and 2 * (len(valid) + 1) > len(voters):
-            hints["removed"] = f"{node.name} itself was no longer a voter."
+            hints[ITSELF] = counts_itself(node)
         did = "had confirmed it in this term" if cluster.has_messages else "had it on disk"
         self.report(
             causes.UNREPLICATED,

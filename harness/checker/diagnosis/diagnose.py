@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
+from harness.checker.diagnosis.ballots import Ballots
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
 from harness.checker.diagnosis.commits import FEW_COPIES, Commits
 from harness.checker.diagnosis.disks import Disks
@@ -16,11 +17,12 @@ from harness.checker.diagnosis.exits import Exits
 from harness.checker.diagnosis.followers import Followers
 from harness.checker.diagnosis.members import Members
 from harness.checker.diagnosis.outcomes import Outcomes
+from harness.checker.diagnosis.period import Period
 from harness.checker.diagnosis.pre_votes import PreVotes
 from harness.checker.diagnosis.reads import Reads
 from harness.checker.diagnosis.requests import Requests
 from harness.checker.diagnosis.rule import STEP_NS, Breach, Rules, words
-from harness.checker.diagnosis.stalls import Stalls
+from harness.checker.diagnosis.stalls import stall
 from harness.checker.diagnosis.states import States
 from harness.checker.diagnosis.wire import Wire
 from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
@@ -47,7 +49,7 @@ STALL_NS = 5 * SECOND
 DAMAGE = (OSError, LookupError, TypeError, ValueError, AttributeError)
 """The errors that lines of the wrong shape can cause."""
 
-EVENTS = ("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply")
+EVENTS = ("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply", "file")
 
 Handler = Callable[[int, Node, Fields], None]
 
@@ -68,14 +70,16 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
     until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     cluster = Cluster({name: Node(name) for name in record.plan.nodes})
     requests, states = Requests(cluster, record), States(cluster, record)
+    ballots = Ballots(cluster, record)
     groups = (Wire, Disks, Elections, Commits, Followers, Members)
-    rules = [*(group(cluster, record) for group in groups), states, requests]
-    special: Reads | Stalls | Exits | PreVotes = Reads(cluster, record)
+    rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests]
+    special: Reads | Period | Exits | PreVotes = Reads(cluster, record)
     if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
         anomaly, until = crash, crash.at_ns or 0
     if anomaly.kind in STALLS:
         since, until = _stalled(record, anomaly, until)
-        special = Stalls(cluster, record, since)
+        special = Period(cluster, record, since)
+        rules.append(ballots)
     elif anomaly.kind in EXITS:
         special = Exits(cluster, record, until)
     elif anomaly.kind == findings.NO_PRE_VOTE:
@@ -94,17 +98,18 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
     match special:
         case Exits() if node := cluster.nodes.get(anomaly.sentence.partition(" ")[0]):
             crashed = anomaly.kind == findings.SERVER_CRASHED
-            text = special.death(node, " ".join(anomaly.steps)) if crashed else special.start(node)
+            quoted = " ".join(anomaly.steps)
+            text = special.death(node, quoted) if crashed else special.start(node, quoted)
             cause = causes.EXITS if special.is_starting(node) else anomaly.kind
             return Diagnosis(cause, until, text) if text else None
-        case Stalls():
+        case Period():
             named = re.findall(r"[\w.-]*\w", anomaly.sentence)
             waiting = (
                 []
                 if anomaly.kind == findings.NO_SERVICE
                 else [it for it in cluster.nodes if it in named]
             )
-            breach = special.explain(requests, waiting)
+            breach = stall(special, ballots, requests, waiting)
         case Reads() if anomaly.operations and not anomaly.transactions:
             if old := _old_reads(special, anomaly, until):
                 return _diagnosis(old)

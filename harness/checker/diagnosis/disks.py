@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import islice
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node, log_at_boot
+from harness.checker.diagnosis.file_mistakes import losses
 from harness.checker.diagnosis.rule import Rules, span
-from harness.checker.explain.disk_faults import before_start, cut_short, fault_words, ignored_sync
+from harness.checker.explain.disk_faults import (
+    before_start,
+    cut_short,
+    fault_words,
+    ignored_sync,
+    may_have_lost_power,
+)
 from harness.checker.invariants.node import SUM, DurableLog
 from harness.core import causes, findings
 from harness.core.run import RunRecord
@@ -101,6 +109,11 @@ class Disks(Rules):
             hints["damage"] = "The server had to refuse the damaged file, but it started."
         elif how in ("power", "mixed") and cause == causes.NOT_ON_DISK:
             hints["power"] = "A power loss removes data that was written, but not really synced."
+        power = may_have_lost_power(self.record, node.name, t)
+        if cause != causes.LOST_DISK and "damage" not in hints:
+            for mistake in islice(losses(node, power=power), 1):
+                hints.pop("power", None)
+                hints[mistake.mechanism] = " ".join(mistake)
         if unsynced is not None and unsynced <= log.last + 1 <= node.log.last:
             hints["found"] = (
                 "It had found these entries in its log after an earlier crash, and had used them "

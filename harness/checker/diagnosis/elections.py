@@ -12,6 +12,7 @@ from harness.core.run import RunRecord
 
 FEW_VOTES = "A candidate became leader without the votes of a majority."
 NO_VOTER = "answered without being a voter"
+ITSELF = "itself"
 EMPTIED = "answered after losing the disk, which makes a node a new one"
 
 
@@ -174,10 +175,12 @@ class Elections(Rules):
         if not has_majority():
             more = {
                 **self._others[key],
-                NO_VOTER: votes() - {*voters},
+                NO_VOTER: votes() - {*voters, node.name},
                 EMPTIED: votes() & {*lost},
             }
             hints = hints_of(more, valid(), len(voters))
+            if node.name not in voters and 2 * (len(valid()) + 1) > len(voters):
+                hints[ITSELF] = counts_itself(node)
             twice = {it for it in valid() if self._granted[key].count(it) > 1}
             if twice and 2 * (len(self._granted[key]) + 1) > len(voters):
                 hints["twice"] = f"The vote of {names(twice)} had arrived more than once."
@@ -236,6 +239,11 @@ def hints_of(more: dict[str, set[str]], valid: Collection[str], voters: int) -> 
     return hints | (
         {HALF: "That is exactly half of the voters."} if 2 * len(valid) == voters else {}
     )
+
+
+def counts_itself(node: Node) -> str:
+    """The hint for a node that would have a majority if it was a voter."""
+    return f"{node.name} was no voter in its own configuration, but seems to have counted itself."
 
 
 def _entry(end: tuple[int, int]) -> str:

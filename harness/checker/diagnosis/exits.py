@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from itertools import chain
 from pathlib import PurePath
 
+from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.file_mistakes import Mistake, losses, refusals
 from harness.checker.diagnosis.rule import STEP_NS, Rules
 from harness.checker.explain.disk_faults import (
     before_start,
     destroyed_before,
     fault_words,
     ignored_sync,
+    may_have_lost_power,
 )
 from harness.core.run import RunRecord
 
@@ -76,20 +80,21 @@ class Exits(Rules):
         """Sentences about a server that ended. ``quoted`` is what the finding quotes of its log."""
         words = _exception(node.name, self.record.logs.get(node.name, ""), quoted)
         if self.is_starting(node):
-            return words + f"{node.name} failed at its start. {self.start(node)}"
+            return f"{words}{node.name} failed at its start. {self.start(node, quoted)}"
+        if not words and (mistake := self._mistake(node, quoted)):
+            return f"{node.name} died with an error. {mistake.mechanism} {mistake.evidence}"
         messages = " and ".join(map(_message, self._handling[node.name][-MESSAGES:]))
         if not (words or messages):
             return ""
         handling = f" It was handling {messages}." if messages else ""
         return (
-            f"{words}{node.name} was a {node.role} of term {node.term}, with a snapshot "
-            "up to entry "
-            f"{node.log.snapshot}, commit index {node.commit} and a log up to entry "
+            f"{words}{node.name} was a {node.role} of term {node.term}, with a snapshot up to "
+            f"entry {node.log.snapshot}, commit index {node.commit} and a log up to entry "
             f"{node.log.last}.{handling}"
         )
 
-    def start(self, node: Node) -> str:
-        """Sentences about the files of a server that does not start."""
+    def start(self, node: Node, quoted: str) -> str:
+        """Sentences about the files of a server that does not start. See :meth:`death`."""
         record, log, at_ns = self.record, node.log, self._until_ns
         if sync := ignored_sync(record, node.name, at_ns):
             return sync
@@ -97,17 +102,27 @@ class Exits(Rules):
         fault = before_start(record, node.name, ended - STEP_NS, at_ns, first=True)
         snapshot = f"a snapshot up to entry {log.snapshot} and " * (log.snapshot > 0)
         after = f" It was ended by {fault_words(fault)}." if fault else ""
-        parts = [f"{node.name} had saved {snapshot}its log up to entry {log.last}.{after}"]
+        saved = f"{node.name} had saved {snapshot}its log up to entry {log.last}.{after}"
         if destroyed := destroyed_before(record, at_ns, node.name):
-            parts.append(f"Earlier {destroyed}, which may be the reason.")
+            parts = [saved, f"Earlier {destroyed}, which may be the reason."]
+        elif mistake := self._mistake(node, quoted):
+            return f"{mistake.mechanism} {saved} {mistake.evidence}"
         else:
-            parts.insert(
-                0,
+            parts = [
                 "No fault had damaged its saved data, so the server does not recover from what its "
                 "own writes and a crash left on the disk.",
-            )
+                saved,
+            ]
+        if changes := listed([*node.files.recent]):
+            parts.append(f"It was in the middle of a save, and had {changes}.")
         parts += filter(None, (self._found.get(node.name), self._repair(node)))
         return " ".join(parts)
+
+    def _mistake(self, node: Node, error: str) -> Mistake | None:
+        power = may_have_lost_power(self.record, node.name, self._until_ns)
+        return next(
+            chain(losses(node, power=power), refusals(node.files, error, power=power)), None
+        )
 
     def _repair(self, node: Node) -> str:
         """Quotes the last log line about an unfinished write, except in the final error."""

@@ -43,12 +43,14 @@ class Follower:
     """What a follower has received since its start.
 
     ``stale`` is an append of an earlier term, if no other entries have arrived since the last save.
+    ``step`` has the messages that the node has received since it last sent or saved something.
     """
 
     terms: defaultdict[int, Heard] = field(default_factory=lambda: defaultdict(Heard))
     may_commit: int = 0
     unsaved: bool = False
     stale: Fields | None = None
+    step: list[Fields] = field(default_factory=list)
 
 
 class Followers(Rules):
@@ -57,10 +59,22 @@ class Followers(Rules):
     def __init__(self, cluster: Cluster, record: RunRecord) -> None:
         super().__init__(cluster, record)
         self._of: defaultdict[str, Follower] = defaultdict(Follower)
+        self._known: dict[str, int] = {}
+        """Node → its commit index before its last start, which it may have saved."""
 
     def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
         """Forgets what a node had only in memory."""
-        self._of[node.name] = Follower()
+        self._known[node.name] = max(node.commit, self._known.get(node.name, 0))
+        self._of[node.name] = Follower(may_commit=self._known[node.name])
+
+    def on_message(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes the messages of a step."""
+        step = self._of[node.name].step
+        if "to" in line:
+            step.clear()
+        else:
+            step.append(line)
+            node.stepped_down &= node.role == "leader"
 
     def got_append(self, _t: int, node: Node, line: Fields) -> None:
         """Notes how far an append shows that the logs agree."""
@@ -68,7 +82,6 @@ class Followers(Rules):
         if line["term"] < node.term:
             own.stale = line if line["entries"] and not own.unsaved else own.stale
             return
-        node.stepped_down &= node.role == "leader"
         heard, end = own.terms[line["term"]], prev + line["entries"]
         heard.last, heard.commit = line, max(heard.commit, line["commit"])
         heard.fitted = (
@@ -96,11 +109,13 @@ class Followers(Rules):
 
     def got_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes that a follower may have all entries of a snapshot."""
-        if line["term"] >= node.term:
+        index, term = line["index"], line["last_term"]
+        has = node.log.term(index) == term or self._may_be_unsaved(node, index, term)
+        if line["term"] >= node.term and (line["done"] or has or index <= node.commit):
             own = self._of[node.name]
             heard = own.terms[line["term"]]
-            heard.compared = max(heard.compared, line["index"])
-            own.may_commit, own.stale = max(own.may_commit, line["index"]), None
+            heard.compared = max(heard.compared, index)
+            own.may_commit, own.stale = max(own.may_commit, index), None
 
     def on_commit(self, t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a follower."""
@@ -109,7 +124,9 @@ class Followers(Rules):
         as_leader = (
             writer is not None and writer.node == node.name and self._was_leading(node, index)
         )
-        if node.role == "leader" or as_leader or leader is None or index <= node.commit:
+        if node.role == "leader" or as_leader or index <= node.commit:
+            return
+        if self._commits_without_append(t, node, index) or leader is None:
             return
         theirs, heard = leader.term_at(index), own.terms[node.term]
         differs = bool(term and theirs) and term != theirs
@@ -117,7 +134,7 @@ class Followers(Rules):
         did = f"{node.name} committed entry {index}"
         if self.cluster.has_messages and index > own.may_commit and heard.last is not None:
             if index > heard.commit:
-                mechanism = "A follower committed entries that the leader had not committed."
+                mechanism = "A follower committed more entries than its leader had allowed."
                 evidence = f"{did}, but {leader.node} had sent it a commit index of {heard.commit}."
                 self.report(causes.LOGS_DIVERGE, t, mechanism, evidence + entries)
                 return
@@ -139,6 +156,36 @@ class Followers(Rules):
         elif differs and index in heard.offered:
             evidence = f"{did} after {leader.node} had sent it another one.{entries}"
             self.report(causes.LOGS_DIVERGE, t, KEPT, evidence)
+
+    def _commits_without_append(self, t: int, node: Node, index: int) -> bool:
+        """Reports a commit index that comes from another source than an append, if it does."""
+        own = self._of[node.name]
+        if not self.cluster.has_messages or index <= own.may_commit or node.stepped_down:
+            return False
+        did = f"{node.name} raised its commit index from {node.commit} to {index}"
+        others = [it for it in own.step if it["kind"] not in ("append", "snapshot")]
+        reads = [it for it in others if it["kind"] == "read-ok" and it["index"] >= index]
+        hints = {"all": "That is its whole log."} if index == node.log.last else {}
+        if not any(it.last or it.compared for it in own.terms.values()) and not own.step:
+            mechanism = "After a start, a node took entries for committed without a leader's word."
+            evidence = f"{did}, although no leader had reached it since its start."
+        elif reads:
+            mechanism = (
+                "A follower took a read index for its commit index, although it had not compared "
+                "its log with the leader's up to there."
+            )
+            evidence = f"{did} when it got the read index {reads[-1]['index']}."
+        elif len(others) == len(own.step):
+            mechanism = "A follower advanced its commit index without an append of its leader."
+            evidence = f"{did}. Its leaders had allowed only {max(own.may_commit, node.commit)}."
+            hints |= {
+                it["kind"]: f"It was handling a message “{it['kind']}” from {it['from']}."
+                for it in others
+            }
+        else:
+            return False
+        self.report(causes.LOGS_DIVERGE, t, mechanism, evidence, hints)
+        return True
 
     def _was_leading(self, node: Node, index: int) -> bool:
         """Whether a follower may have made a commit as the leader, just before it stepped down."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from harness.checker.diagnosis.requests import Requests
@@ -43,8 +43,28 @@ class Outcomes:
 
     def explain(self) -> Breach | None:
         """The cause, if one is evident."""
-        rules = (self._refused, self._twice, self._uncommitted, self._changed_again, self._computed)
+        rules = (
+            *(self._shared, self._refused, self._twice),
+            *(self._uncommitted, self._changed_again, self._computed),
+        )
         return next((breach for rule in rules for breach in rule()), None)
+
+    def _shared(self) -> Iterator[Breach]:
+        """Two different writes were answered with the result of one entry."""
+        first: dict[int, Operation] = {}
+        for write in (it for it in self._changes if it.position and it.outcome is Outcome.OK):
+            other = first.setdefault(write.position or 0, write)
+            if other is not write and other.call == write.call:
+                yield Breach(
+                    causes.WRONG_ANSWER,
+                    max(end_of(write), end_of(other)),
+                    "Two separate writes with the same content were taken for one request, and "
+                    "got the same result.",
+                    f"the processes {other.process} and {write.process} had both sent "
+                    f"“{write.words()}”, and both had the answer of entry {write.position}."
+                    + " They had no sessions."
+                    * (not self._requests.has_sessions),
+                )
 
     def _refused(self) -> Iterator[Breach]:
         """A write was definitely refused, but its entry is committed."""
@@ -93,7 +113,13 @@ class Outcomes:
             return f" {node} had appended it as the leader{then}."
         forwards = self._forwards(write, self._cluster.committed_sum(index))
         leaders = names({it[3] for it in forwards})
-        return f" {node} had forwarded it to {leaders} before." if forwards else ""
+        before = f" {node} had forwarded it to {leaders} before.{self._still_leading(forwards)}"
+        return before if forwards else ""
+
+    def _still_leading(self, forwards: Sequence[tuple[int, str, int, str]]) -> str:
+        leaders = {it[3] for it in forwards if it[1:3] in self._requests.refused_by_leader}
+        words = f" {names(leaders)} had refused it as the leader, as during a transfer."
+        return words * bool(leaders)
 
     def _repeated(self) -> Iterator[tuple[Operation, str, int, int]]:
         """Each write whose request is in two committed entries, its checksum and the entries."""
@@ -165,7 +191,8 @@ class Outcomes:
                 f"It has no session. {names({it[3] for it in refused})} had refused it, so "
                 f"{write.node} tried again."
                 + f" The refused message had reached {names({*again})} more than once."
-                * bool(again),
+                * bool(again)
+                + self._still_leading(refused),
             )
         if len(forwards) > 1:
             return (

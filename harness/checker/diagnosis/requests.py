@@ -26,6 +26,8 @@ class Requests(Rules):
         """The sender and id of a forward → when it arrived."""
         self.refused: set[tuple[str, int]] = set()
         """The sender and id of each forward whose refusal arrived."""
+        self.refused_by_leader: set[tuple[str, int]] = set()
+        """Those that a node refused while it was the leader."""
         self.answers: defaultdict[str, list[tuple[int, str, Fields]]] = defaultdict(list)
         """Checksum → the time, node and line of each answer."""
         self.has_sessions = False
@@ -55,6 +57,11 @@ class Requests(Rules):
         """Notes that a forward was refused."""
         if line.get("refused"):
             self.refused.add((node.name, line["id"]))
+
+    def sent_forward_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes that a leader refuses a forward."""
+        if line.get("refused") and node.role == "leader":
+            self.refused_by_leader.add((line["to"][0], line["id"]))
 
     def reused(self, node: Node, number: int) -> bool:
         """Whether a node had used the id of a forward before its last start."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 
+from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
 from harness.checker.diagnosis.rule import Rules, span
 from harness.core import findings
@@ -64,6 +65,8 @@ class States(Rules):
     def on_apply(self, t: int, node: Node, line: Fields) -> None:
         """Checks the states that a node has reached."""
         index, pieces, previous = line["index"], self._pieces[node.name], node.applied
+        if line["term"] and self.cluster.committed_term(index) not in (None, line["term"]):
+            self._diverged = self._diverged or index  # The logs differ, so the states must differ.
         if index <= node.applied and pieces and pieces[-1]["index"] <= node.applied:
             self.report(
                 CAUSE,
@@ -123,17 +126,18 @@ class States(Rules):
         other = next((it for it in lines if it["parts"] != lines[0]["parts"]), None)
         if other is None:
             return
-        clauses = []
-        for (name, was, before), (_, now, after) in zip(
-            lines[0]["parts"], other["parts"], strict=True
-        ):
+        original, loaded = ({it[0]: it[1:] for it in line["parts"]} for line in (lines[0], other))
+        differences, same = [], []
+        for name in original | loaded:
+            (was, before), (now, after) = original.get(name, (0, "")), loaded.get(name, (0, ""))
             if was != now:
-                clauses.append(f"{now} {name} instead of {was}")
+                differences.append(f"{now} {name} instead of {was}")
+            elif before != after:
+                differences.append(f"other contents in its {name}")
             else:
-                clauses.append(
-                    f"the same {name}" if before == after else f"other contents in its {name}"
-                )
-        self._hints.setdefault("parts", f"The loaded state has {', and '.join(clauses)}.")
+                same.append(name if before.strip("0") else f"number of {name}")
+        rest = f" It has the same {listed(same)}." if same else ""
+        self._hints.setdefault("parts", f"The loaded state has {listed(differences)}.{rest}")
 
     def _difference(self, index: int, state: State, first: State) -> tuple[str, str]:
         """The mechanism and the evidence for two different states after an entry."""

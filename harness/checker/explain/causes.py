@@ -74,7 +74,7 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
     if diagnosis := _diagnosis(record, anomaly):
         exits = _exits(record, anomaly)
         if diagnosis.cause in (ids.EXITS, findings.SERVER_CRASHED):  # These come from the log.
-            return tuple(filter(None, (exits, diagnosis.words)))
+            return tuple(filter(None, (diagnosis.words, exits)))
         return tuple(filter(None, (diagnosis.words, *doubts(record, diagnosis.at_ns), exits)))
     single = in_single_steps(record, anomaly)
     found = next((words for rule in _rules(record) if (words := rule(*single))), "")

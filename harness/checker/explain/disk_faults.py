@@ -51,6 +51,14 @@ def cut_short(record: RunRecord, node: str, at_ns: int) -> bool:
     return any(node in it.hit and it.asked_ns <= at_ns for it in cuts)
 
 
+def may_have_lost_power(record: RunRecord, node: str, at_ns: int) -> bool:
+    """Whether a fault before a time may have removed data that a node had not synced."""
+    return any(
+        node in it.hit and (it.kind == "power" or it.resolved.get("how") in ("power", "mixed"))
+        for it in _begun(record, at_ns)
+    )
+
+
 def fault_words(fault: FaultRecord) -> str:
     """Names a fault: ``kill K1``, or ``disk F2 (flip)``."""
     how = "between two file operations" if fault.kind == "crash" else fault.resolved.get("how")

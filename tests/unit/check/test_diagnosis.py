@@ -5,7 +5,6 @@ Several rules share the id of a cause, so each test also names a word that ident
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,6 +20,7 @@ from harness.core.units import SECOND
 from harness.core.values import freeze
 from harness.core.verdict import CRASHES, Anomaly, CheckResult, Verdict
 from tests.unit.check.diagnoses import LOSS, diagnosed, run_of
+from tests.unit.check.forked import FIFTH, FORKED, append, confirm, elected, message
 from tests.unit.check.lines import (
     BOOTS,
     GOOD,
@@ -38,53 +38,7 @@ from tests.unit.check.lines import (
 )
 from tests.unit.reports.records import fault
 
-
-def message(t: int, source: str, to: str, kind: str, **fields: object) -> list[Line]:
-    """The lines of a message that arrives one nanosecond later."""
-    both = {"e": "message", "kind": kind, **fields}
-    return [
-        {"t": t, "node": source, "to": [to], **both},
-        {"t": t + 1, "node": to, "from": source, **both},
-    ]
-
-
-def append(t: int, to: str, prev: int, prev_term: int, entries: int, known: int = 0) -> list[Line]:
-    """An append of n2, the leader of term 2."""
-    fields = {"prev": prev, "prev_term": prev_term, "entries": entries, "commit": known}
-    return message(t, "n2", to, "append", term=2, round=1, **fields)
-
-
-def confirm(t: int, source: str, index: int, term: int = 2) -> list[Line]:
-    return message(t, source, "n2", "append-ok", term=term, index=index, round=1)
-
-
-def elected(t: int, node: str, term: int, voter: str) -> list[Line]:
-    return [
-        role(t, node, "candidate", term),
-        *(role(t + 1, it, "follower", term) for it in NODES if it != node),
-        vote(t + 2, voter, term, node),
-        *message(t + 3, voter, node, "vote-ok", term=term, pre=False),
-        role(t + 5, node, "leader", term),
-    ]
-
-
-FORKED = [
-    *BOOTS,
-    *elected(10, "n1", 1, "n2"),
-    durable(20, "n1", 1, [[1, 3, 1]]),
-    durable(21, "n2", 1, [[1, 1, 1]]),
-    durable(22, "n3", 1, [[1, 1, 1]]),
-    *elected(30, "n2", 2, "n3"),
-    durable(40, "n2", 2, [[2, 4, 2]]),
-    *append(41, "n3", 1, 1, 3),
-    durable(43, "n3", 2, [[2, 4, 2]]),
-    *confirm(44, "n3", 4),
-    commit(46, "n2", 4, 2),
-]
-"""n2 has committed the entries 2 to 4 of term 2, where n1 has two entries of term 1."""
-
 REPAIRED = [*append(50, "n1", 1, 1, 3), durable(52, "n1", 2, [[2, 4, 2]])]
-FIFTH = durable(50, "n2", 5, [[5, 5, 2]])
 CHANGED = append(50, "n1", 1, 1, 0)[0], append(50, "n1", 1, 1, 0, 9)[1]
 LOG = [[1, 1, 1], [2, 4, 2]]
 DIVERGE, STATES = causes.LOGS_DIVERGE, findings.DIFFERENT_STATES_AT_ONE_INDEX
@@ -100,7 +54,18 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
     [
         ([*append(50, "n1", 1, 1, 0, 4), commit(52, "n1", 3, 1)], DIVERGE, "append ended"),
         ([*append(50, "n1", 3, 2, 0, 4), commit(52, "n1", 3, 1)], DIVERGE, "consistency check"),
-        ([*append(50, "n3", 4, 2, 0, 2), commit(52, "n3", 4, 2)], DIVERGE, "had not committed"),
+        ([*append(50, "n3", 4, 2, 0, 2), commit(52, "n3", 4, 2)], DIVERGE, "had allowed"),
+        (
+            [*message(50, "n2", "n1", "read-ok", id=1, index=4), commit(52, "n1", 3, 1)],
+            DIVERGE,
+            "took a read index",
+        ),
+        (
+            [*message(50, "n2", "n1", "transfer", term=2), commit(52, "n1", 3, 1)],
+            DIVERGE,
+            "“transfer”",
+        ),
+        ([boot(50, "n1", [[1, 3, 1]], term=2), commit(52, "n1", 3, 1)], DIVERGE, "After a start"),
         ([*append(50, "n1", 1, 1, 0), *confirm(52, "n1", 3)], DIVERGE, "confirmed more"),
         ([*append(50, "n1", 1, 1, 1), *confirm(52, "n1", 2)], DIVERGE, "kept an entry"),
         ([*append(50, "n1", 3, 2, 1), durable(52, "n1", 4, [[4, 4, 2]])], DIVERGE, "accepted"),
@@ -227,73 +192,6 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
     assert all(
         it in found.words for it in ("term (log.py)", "entries[index]", "were handle", "prev 7")
     )
-
-
-def repeated(*steps: Sequence[Line]) -> list[Line]:
-    """The lines of the steps, five times, in the last seconds before the time 10 s."""
-    return [
-        {**line, "t": (6 * 10 + turn) * SECOND // 10 + int(str(line["t"]))}
-        for turn in range(5)
-        for step in steps
-        for line in step
-    ]
-
-
-def ask(source: str, to: str, term: int, *, pre: bool) -> list[Line]:
-    return message(0, source, to, "vote", term=term, last=4, last_term=2, pre=pre, transfer=False)
-
-
-DEPOSED = role(50, "n2", "follower", 2)
-REJECT = message(2, "n1", "n2", "append-no", term=2, prev=3, index=1)
-PIECE = message(
-    50, "n2", "n1", "snapshot", term=2, index=4, last_term=2, offset=0, bytes=9, done=False
-)
-BEATS = append(0, "n1", 0, 0, 0), confirm(2, "n1", 0)
-BEATS3 = append(0, "n3", 4, 2, 0), confirm(2, "n3", 4)
-FORWARD = message(4, "n3", "n2", "forward", id=1, sum="abcd0123")
-REFUSAL = message(4, "n2", "", "answer", sum="abcd0123", index=0, error="no", definite=True)[:1]
-
-
-@pytest.mark.parametrize(
-    ("lines", "cause", "word"),
-    [
-        (repeated(append(0, "n1", 3, 2, 1), REJECT), causes.STUCK_FOLLOWER, "go back"),
-        (repeated(*BEATS), causes.STUCK_FOLLOWER, "no entries"),
-        ([PIECE[0], *repeated(*BEATS)], causes.STUCK_FOLLOWER, "repeat a snapshot"),
-        (repeated(*BEATS, PIECE), causes.STUCK_FOLLOWER, "does not finish"),
-        ([role(50, "n1", "follower", 3), *repeated(BEATS[0])], causes.STUCK_FOLLOWER, "newer term"),
-        ([DEPOSED, *repeated(ask("n2", "n3", 3, pre=True))], causes.NO_LEADER, "did not answer"),
-        (
-            [
-                DEPOSED,
-                *(
-                    {**it, "t": 6 * SECOND + 9 * term + int(str(it["t"]))}
-                    for term in range(3, 8)
-                    for pair in (("n2", "n3"), ("n3", "n2"))
-                    for it in ask(*pair, term, pre=False)
-                ),
-            ],
-            causes.NO_LEADER,
-            "split",
-        ),
-        (repeated(*BEATS3, REFUSAL), causes.NO_COMMIT, "refuses all writes"),
-        (repeated(*BEATS3, FORWARD), causes.NO_COMMIT, "drops forwarded"),
-        (
-            [FIFTH, {**FIFTH, "node": "n3"}, *repeated(BEATS3[0], confirm(2, "n3", 5))],
-            causes.NO_COMMIT,
-            "does not commit",
-        ),
-        (repeated([BEATS[0][0]]), None, ""),  # The follower is cut off.
-    ],
-    ids=lambda it: it if isinstance(it, str) else "",
-)
-def test_the_step_that_fails_during_a_stall(
-    lines: list[Line], cause: str | None, word: str, tmp_path: Path
-) -> None:
-    stall = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, "n1 does not serve", at_ns=10 * SECOND)
-    found = diagnose(run_of(tmp_path, [*FORKED, apply(47, "n2", 4), *lines]), stall)
-    assert (found and found.cause) == cause
-    assert found is None or word in found.words
 
 
 def test_different_voters_show_the_index_of_each_configuration(tmp_path: Path) -> None:

@@ -1,0 +1,144 @@
+"""What a server did with its files, from the optional ``file`` lines of its trace.
+
+Nothing here depends on the format of the files. An append belongs to the save that the server
+reports next.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+
+DONE = {
+    "append": "appended to",
+    "sync": "synced",
+    "create": "created",
+    "truncate": "cut",
+    "remove": "removed",
+}
+RESET, REPLACED = "reset its log for the snapshot", "replaced the end of its log by"
+RECENT = 3
+"""The number of a server's last changes that a cause lists."""
+
+
+@dataclass(slots=True)
+class Write:
+    """An append to a file, from byte ``start`` to byte ``end``.
+
+    Attributes:
+        life: the number of the server's start.
+        follows_cut: the file had just been cut.
+        saved: what the server reported as saved, as clauses. Empty if a crash came first.
+    """
+
+    start: int
+    end: int
+    life: int
+    follows_cut: bool = False
+    saved: list[str] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class File:
+    """A file.
+
+    Attributes:
+        size, synced: its size, and the size that it had at its last sync.
+        passed: what the server did next although the file was not synced, as a clause.
+        is_cut: it was cut after the last append.
+    """
+
+    size: int = 0
+    synced: int = 0
+    writes: list[Write] = field(default_factory=list)
+    passed: str = ""
+    is_cut: bool = False
+
+
+@dataclass(slots=True)
+class Files:
+    """The files of a node.
+
+    Attributes:
+        life: the number of the server's starts.
+        removed: the files that the server has removed before its last snapshot or start.
+        entries: the first and last index of the entries in each file, in the order of the log.
+        recent: the last changes since the server last reported a save, as clauses.
+        created: each name that a new file got → the other files that existed then.
+        overwritten: the files that were created again although they had been appended to.
+    """
+
+    life: int = 0
+    present: dict[str, File] = field(default_factory=dict)
+    removed: dict[str, File] = field(default_factory=dict)
+    entries: list[tuple[int, int, str]] = field(default_factory=list)
+    recent: deque[str] = field(default_factory=lambda: deque(maxlen=RECENT))
+    created: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    overwritten: list[str] = field(default_factory=list)
+    _just_removed: dict[str, File] = field(default_factory=dict)
+    """The files whose removal may belong to a snapshot that is not in the trace yet."""
+    _appended: str = ""
+    """The file of the last append."""
+
+    def change(self, operation: str, name: str, size: int) -> None:
+        """Notes a ``file`` line."""
+        did = f"{DONE[operation]} {name}"
+        self.recent.append(did)
+        if name != self._appended:
+            self._pass(did)
+        file = self.present.setdefault(name, File())
+        match operation:
+            case "create":
+                self.overwritten += [name] * bool(file.writes)
+                self.created[name] = tuple(it for it in self.present if it != name)
+                self.present[name] = File(size, size)
+                self.removed.pop(name, None)
+            case "append":
+                file.writes.append(Write(min(file.size, size), size, self.life, file.is_cut))
+                file.size, file.is_cut, self._appended = size, False, name
+            case "sync":
+                file.size, file.synced, file.passed = size, size, ""
+            case "truncate":
+                file.size, file.synced, file.is_cut = size, min(size, file.synced), True
+                file.writes = [it for it in file.writes if it.start < size]
+            case _:
+                self._just_removed[name] = self.present.pop(name)
+
+    def _pass(self, did: str) -> None:
+        if (file := self.present.get(self._appended)) and file.synced < file.size:
+            file.passed = file.passed or did
+
+    def saved(self, what: str) -> None:
+        """Notes that the server has reported a save."""
+        self.recent.clear()
+        self._pass("reported the data as saved")
+        file = self.present.get(self._appended) or self._just_removed.get(self._appended)
+        if what and file and file.writes and file.writes[-1].life == self.life:
+            file.writes[-1].saved.append(what)
+
+    def replace_entries(self, first: int, last: int) -> None:
+        """Notes that the last append has replaced the entries from ``first`` on."""
+        entries = self.entries
+        while entries and entries[-1][0] >= first:
+            entries.pop()
+        if entries:
+            start, end, name = entries.pop()
+            if name == self._appended and last >= first:
+                first = start
+            else:
+                entries.append((start, min(end, first - 1), name))
+        if last >= first:
+            entries.append((first, last, self._appended))
+
+    def compacted(self, index: int) -> None:
+        """Notes a snapshot."""
+        self.recent.clear()
+        self.removed |= self._just_removed
+        self._just_removed.clear()
+        self.entries = [it for it in self.entries if it[1] > index]
+
+    def started(self, snapshot: int, last: int) -> None:
+        """Notes a start of the server, with the ends of its snapshot and of its log."""
+        self.life += 1
+        self.compacted(snapshot)
+        self.replace_entries(last + 1, last)

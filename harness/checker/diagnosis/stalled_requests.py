@@ -1,0 +1,122 @@
+"""Explains why requests get no result although there is a leader."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.checker.diagnosis.cluster import Node
+from harness.checker.diagnosis.period import SEVERAL, Period
+from harness.checker.diagnosis.requests import Requests
+from harness.checker.diagnosis.rule import Why, names
+from harness.core.causes import NO_COMMIT, STUCK_FOLLOWER
+
+
+def uncommitted(period: Period, leader: Node) -> Iterator[Why]:
+    """A leader does not commit, or a node does not apply."""
+    last, commit, _ = period.before[leader.name]
+    confirmed = {it["from"] for it in period.got(leader, "append-ok") if it["index"] >= last}
+    if (
+        leader.commit == commit < last
+        and period.is_majority(leader, confirmed)
+        and not period.cluster.emptied(leader, confirmed)
+    ):
+        old = " It had appended no entry of its own term." * (leader.end[0] < leader.term)
+        yield Why(
+            NO_COMMIT,
+            "A leader does not commit entries that a majority has confirmed.",
+            f"the commit index of {leader.name} stayed at {commit}, although {names(confirmed)} "
+            f"confirmed entry {last}.{old or period.learners(leader)}",
+        )
+    for node in period.cluster.nodes.values():
+        _, known, applied = period.before[node.name]
+        if node.applied == applied < known and period.got(node, "append", "append-ok"):
+            evidence = f"{node.name} stayed at entry {applied}, with commit index {known}."
+            yield Why(NO_COMMIT, "A node does not apply committed entries.", evidence)
+
+
+def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Why]:
+    """Why requests that reach a leader get no result."""
+    answers = period.sent(leader, "answer")
+    refused = [it for it in answers if it["error"] and it["definite"] and not it["index"]]
+    answered = {(it["to"][0], it["id"]) for it in period.sent(leader, "forward-ok")}
+    before = period.before[leader.name]
+    if leader.log.last <= before.last and len(refused) + len(answered) >= SEVERAL:
+        yield Why(
+            NO_COMMIT,
+            "A leader keeps its leadership, but refuses all writes.",
+            f"{leader.name} led term {leader.term}. It turned away {len(refused) + len(answered)} "
+            f"writes and appended none.{_transfer(period, leader)}",
+        )
+    requests.catch_up()
+    open_ = [it for it in period.got(leader, "forward") if (it["from"], it["id"]) not in answered]
+    dropped = [it for it in open_ if it["sum"] not in (*requests.indexes, *leader.log.sums)]
+    if len(dropped) >= SEVERAL:
+        reused = all(requests.reused(period.cluster.nodes[it["from"]], it["id"]) for it in dropped)
+        yield Why(
+            NO_COMMIT,
+            "A leader drops forwarded writes.",
+            f"{leader.name} began to get {len(dropped)} writes from "
+            f"{names({it['from'] for it in dropped})} that it neither appended nor answered."
+            + " Their sender had used the same ids before its restart."
+            * reused,
+        )
+    served = answered or any(it["index"] for it in answers)
+    if leader.applied - before.applied >= SEVERAL and not served:
+        yield Why(
+            NO_COMMIT,
+            "A leader commits and applies writes, but does not answer them.",
+            f"{leader.name} began to apply {leader.applied - before.applied} entries without "
+            "sending any result.",
+        )
+    reads = period.got(leader, "read")
+    if (
+        len(reads) >= SEVERAL
+        and not period.sent(leader, "read-ok")
+        and leader.commit >= before.last
+    ):
+        why = " It had committed no entry of its own term." * (leader.end[0] < leader.term)
+        rounds = {it["round"] for it in period.got(leader, "append-ok")}
+        if rounds and rounds.isdisjoint(it["round"] for it in period.sent(leader, "append")):
+            why = " The answers to its heartbeats did not repeat the numbers of their rounds."
+        yield Why(
+            NO_COMMIT,
+            "A leader does not answer requests for a read index.",
+            f"{leader.name} began to get {len(reads)} such requests, and answered none.{why}",
+        )
+
+
+def _transfer(period: Period, leader: Node) -> str:
+    began = period.cluster.leaders[leader.term].t
+    asked = period.last_sent(leader, "transfer")
+    if asked and asked["term"] == leader.term:
+        return f" Its transfer of the leadership to {asked['to'][0]} had failed, but never ended."
+    for fault in reversed(period.record.faults):
+        if (
+            fault.kind == "transfer"
+            and began <= (fault.began_ns or fault.asked_ns) <= period.since_ns
+        ):
+            return f" It had been asked to transfer its leadership ({fault.id}), which did not end."
+    return ""
+
+
+def at_follower(period: Period, leader: Node, node: Node) -> Iterator[Why]:
+    """Why a follower that hears its leader does not serve its clients."""
+    if node.term != leader.term or len(period.got(node, "append", sender=leader)) < SEVERAL:
+        return
+    passed = period.sent(node, "forward", "read")
+    follows = f"{node.name} followed {leader.name} in term {leader.term}"
+    astray = {it["to"][0] for it in passed} - {leader.name}
+    if len(passed) >= SEVERAL and not period.sent(node, "forward", "read", to=leader):
+        mechanism = "A follower passes requests to a node that is not the leader."
+        evidence = f"{follows}, but sent {len(passed)} requests to {names(astray)}."
+        yield Why(STUCK_FOLLOWER, mechanism, evidence)
+    refused = [it for it in period.sent(node, "answer") if it["error"] and not it["index"]]
+    if len(refused) >= SEVERAL and not period.sent(node, "forward"):
+        mechanism = "A follower does not forward writes to its leader."
+        evidence = f"{follows}, but refused {len(refused)} writes ({refused[-1]['error']})."
+        yield Why(STUCK_FOLLOWER, mechanism, evidence)
+    results = [it for it in period.got(node, "forward-ok") if not it.get("refused")]
+    if len(results) >= SEVERAL and not any(it["index"] for it in period.sent(node, "answer")):
+        mechanism = "A follower does not pass the leader's results on to its clients."
+        evidence = f"{follows}. It got {len(results)} results, and no client got any of them."
+        yield Why(STUCK_FOLLOWER, mechanism, evidence)

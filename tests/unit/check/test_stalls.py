@@ -1,0 +1,201 @@
+"""Tests the causes of a cluster without progress, with handwritten traces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.checker.diagnosis.diagnose import diagnose
+from harness.core import causes, findings
+from harness.core.units import SECOND
+from harness.core.verdict import Anomaly
+from tests.unit.check.diagnoses import run_of
+from tests.unit.check.forked import FIFTH, FORKED, append, confirm, elected, message
+from tests.unit.check.lines import Line, apply, commit, config, durable, role, vote
+from tests.unit.reports.records import fault
+
+STALL = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, "n1 does not serve", at_ns=10 * SECOND)
+
+
+def repeated(*steps: Sequence[Line]) -> list[Line]:
+    """The lines of the steps, five times, in the last seconds before the time 10 s."""
+    return [
+        {**line, "t": (6 * 10 + turn) * SECOND // 10 + int(str(line["t"]))}
+        for turn in range(5)
+        for step in steps
+        for line in step
+    ]
+
+
+def ask(source: str, to: str, term: int, *, pre: bool) -> list[Line]:
+    return message(0, source, to, "vote", term=term, last=4, last_term=2, pre=pre, transfer=False)
+
+
+def refuse(source: str, to: str, term: int = 2) -> list[Line]:
+    return message(2, source, to, "vote-no", term=term, pre=True)
+
+
+DEPOSED = role(50, "n2", "follower", 2)
+REJECT = message(2, "n1", "n2", "append-no", term=2, prev=3, index=1)
+PIECE = message(
+    50, "n2", "n1", "snapshot", term=2, index=4, last_term=2, offset=0, bytes=9, done=False
+)
+BEATS = append(0, "n1", 0, 0, 0), confirm(2, "n1", 0)
+BEATS3 = append(0, "n3", 4, 2, 0), confirm(2, "n3", 4)
+FORWARD = message(4, "n3", "n2", "forward", id=1, sum="abcd0123")
+REFUSAL = message(4, "n2", "", "answer", sum="abcd0123", index=0, error="no", definite=True)[:1]
+REPAIRED = durable(52, "n1", 2, [[2, 4, 2]])
+CAUGHT_UP = REPAIRED, *append(53, "n1", 4, 2, 0, 4), commit(55, "n1", 4, 2), apply(56, "n1", 4)
+CURRENT = append(0, "n1", 4, 2, 0, 4), confirm(2, "n1", 4)
+REFUSED_N1 = [it for to in ("n2", "n3") for it in (ask("n1", to, 3, pre=True), refuse(to, "n1"))]
+REFUSED_N2 = ask("n2", "n3", 3, pre=True), refuse("n3", "n2")
+
+
+def brief(term: int) -> list[Line]:
+    """n2 is elected, gets an answer and steps down."""
+    t = 6 * SECOND + 100 * term
+    beat = [
+        {**it, "term": term} for it in (*append(t + 10, "n3", 4, 2, 0), *confirm(t + 12, "n3", 4))
+    ]
+    return [*elected(t, "n2", term, "n3"), *beat, role(t + 20, "n2", "follower", term)]
+
+
+@pytest.mark.parametrize(
+    ("lines", "cause", "word"),
+    [
+        (repeated(append(0, "n1", 3, 2, 1), REJECT), causes.STUCK_FOLLOWER, "go back"),
+        (repeated(*BEATS), causes.STUCK_FOLLOWER, "no entries"),
+        ([PIECE[0], *repeated(*BEATS)], causes.STUCK_FOLLOWER, "repeat a snapshot"),
+        (repeated(*BEATS, PIECE), causes.STUCK_FOLLOWER, "does not finish"),
+        ([role(50, "n1", "follower", 3), *repeated(BEATS[0])], causes.STUCK_FOLLOWER, "newer term"),
+        ([DEPOSED, *repeated(ask("n2", "n3", 3, pre=True))], causes.STUCK_FOLLOWER, "holds back"),
+        (
+            [DEPOSED, *repeated(ask("n2", "n3", 3, pre=True), ask("n3", "n1", 3, pre=True)[:1])],
+            causes.NO_LEADER,
+            "did not answer",
+        ),
+        (
+            [
+                DEPOSED,
+                *(
+                    {**it, "t": 6 * SECOND + 9 * term + int(str(it["t"]))}
+                    for term in range(3, 8)
+                    for pair in (("n2", "n3"), ("n3", "n2"))
+                    for it in ask(*pair, term, pre=False)
+                ),
+            ],
+            causes.NO_LEADER,
+            "split",
+        ),
+        (repeated(*BEATS3, REFUSAL), causes.NO_COMMIT, "refuses all writes"),
+        (repeated(*BEATS3, FORWARD), causes.NO_COMMIT, "drops forwarded"),
+        (
+            [FIFTH, {**FIFTH, "node": "n3"}, *repeated(BEATS3[0], confirm(2, "n3", 5))],
+            causes.NO_COMMIT,
+            "does not commit",
+        ),
+        (repeated([BEATS[0][0]], *BEATS3), None, ""),  # The follower is cut off.
+        (repeated(BEATS3[0], BEATS3[1][:1]), causes.NO_LEADER, "does not step down"),
+        (
+            repeated(*BEATS3, ask("n1", "n3", 3, pre=True)[:1]),
+            causes.STUCK_FOLLOWER,
+            "not even heartbeats",
+        ),
+        (repeated(*BEATS3, append(0, "n1", 3, 1, 1), REJECT), causes.STUCK_FOLLOWER, "fit its log"),
+        (
+            [REPAIRED, *repeated(append(0, "n1", 4, 2, 0, 4), confirm(2, "n1", 4))],
+            causes.STUCK_FOLLOWER,
+            "take over",
+        ),
+        (
+            [REPAIRED, *repeated(append(0, "n1", 4, 2, 0), confirm(2, "n1", 4))],
+            causes.STUCK_FOLLOWER,
+            "send it the commit",
+        ),
+        (
+            [*CAUGHT_UP, *repeated(*CURRENT, message(4, "n1", "n3", "read", id=1))],
+            causes.STUCK_FOLLOWER,
+            "not the leader",
+        ),
+        (
+            [*CAUGHT_UP, *repeated(*CURRENT, [{**REFUSAL[0], "node": "n1"}])],
+            causes.STUCK_FOLLOWER,
+            "does not forward",
+        ),
+        (
+            [DEPOSED, {**REFUSED_N2[0][0], "t": 60}, *repeated(*REFUSED_N1)],
+            causes.NO_LEADER,
+            "campaign again",
+        ),
+        ([DEPOSED, *repeated(*REFUSED_N1)], causes.NO_LEADER, "never expires"),
+        (
+            [DEPOSED, config(51, "n3", 1, "n1", "n3"), *repeated(*REFUSED_N2)],
+            causes.NO_LEADER,
+            "n2 is not a voter in the configuration of n3",
+        ),
+        (
+            [
+                DEPOSED,
+                role(51, "n3", "follower", 7),
+                *repeated(ask("n2", "n3", 3, pre=True), refuse("n3", "n2", 7)),
+            ],
+            causes.NO_LEADER,
+            "ignores the newer term",
+        ),
+        (
+            [
+                DEPOSED,
+                *repeated(
+                    ask("n2", "n3", 3, pre=True),
+                    message(2, "n3", "n2", "vote-ok", term=3, pre=True),
+                ),
+            ],
+            causes.NO_LEADER,
+            "although a majority",
+        ),
+        (
+            [DEPOSED, *(it for term in range(3, 7) for it in brief(term))],
+            causes.NO_LEADER,
+            "quorum that it has",
+        ),
+    ],
+    ids=lambda it: it if isinstance(it, str) else "",
+)
+def test_the_step_that_fails_during_a_stall(
+    lines: list[Line], cause: str | None, word: str, tmp_path: Path
+) -> None:
+    found = diagnose(run_of(tmp_path, [*FORKED, apply(47, "n2", 4), *lines]), STALL)
+    assert (found and found.cause) == cause
+    assert found is None or word in found.words
+
+
+@pytest.mark.parametrize(("end_s", "is_named"), [(2, True), (20, False)])
+def test_lost_messages_are_a_cause_only_after_the_fault(
+    end_s: int, is_named: bool, tmp_path: Path
+) -> None:
+    lines = repeated(*BEATS3, BEATS[0][:1], ask("n1", "n3", 3, pre=True)[:1])
+    record = run_of(tmp_path, [*FORKED, apply(47, "n2", 4), *lines])
+    found = diagnose(replace(record, faults=(fault("L1", "loss", 1, end_s, ""),)), STALL)
+    assert (found is not None and "do not arrive" in found.words) is is_named
+
+
+@pytest.mark.parametrize(("voted", "is_named"), [("n1", True), ("n2", False)])
+def test_a_refusal_is_compared_with_the_granted_votes(
+    voted: str, is_named: bool, tmp_path: Path
+) -> None:
+    """n3 refuses n2 after it has voted for n1. That is the reason only if it never granted so."""
+    grants = [
+        line
+        for t in range(100, 200, 10)
+        for line in (
+            *({**it, "t": t + int(str(it["t"]))} for it in ask(voted, "n3", 4, pre=True)),
+            *message(t + 2, "n3", voted, "vote-ok", term=4, pre=True),
+        )
+    ]
+    third = [*(role(51, it, "follower", 3) for it in ("n2", "n3")), vote(52, "n3", 3, "n1")]
+    refusals = repeated(ask("n2", "n3", 4, pre=True), refuse("n3", "n2", 3))
+    found = diagnose(run_of(tmp_path, [*FORKED, *third, *grants, *refusals]), STALL)
+    assert found is not None and ("has voted for n1" in found.words) is is_named
