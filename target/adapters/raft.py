@@ -20,7 +20,7 @@ from harness.core.rng import derive
 from harness.core.simulation import Host, SimulatedServer
 from harness.core.steps import steps_of
 from harness.core.transactions import TXN
-from harness.core.values import Value, freeze, thaw
+from harness.core.values import Record, Value, freeze, thaw
 from harness.target.adapters.http import (
     Broken,
     NotSent,
@@ -59,12 +59,19 @@ CHOICES: Mapping[str, tuple[str, ...]] = {
     "limits": ("usual", "tiny"),
 }
 SHORT_SESSION = 3
-AWKWARD: Mapping[Value, Value] = {1: 0, 2: "", 3: "é" * 300, 4: " ", 5: 2**53 + 1}
-"""Values that are hard to store: zero, empty, long, or not exact as a number in JavaScript.
+AWKWARD: Mapping[Value, Value] = {
+    1: 0,
+    2: "",
+    3: "é" * 300,
+    4: " ",
+    5: 2**53 + 1,
+    6: Record((("z", 0.5), ("a", (None, True)))),
+}
+"""Values that are hard to store: zero, empty, long, not exact in JavaScript, or an unsorted object.
 
-Clients write them instead of the values 1 to 5, and convert them back when they read.
+Clients write them instead of the values 1 to 6, and convert them back when they read.
 """
-PLAIN = {awkward: plain for plain, awkward in AWKWARD.items()}
+PLAIN = {freeze(thaw(awkward)): plain for plain, awkward in AWKWARD.items()}
 CAN_USE_AWKWARD_VALUES = frozenset({"register", "cas-register", "set", "append", "queue"})
 """Workloads that can use the :data:`AWKWARD` values.
 

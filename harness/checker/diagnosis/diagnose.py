@@ -15,6 +15,7 @@ from harness.checker.diagnosis.disks import Disks
 from harness.checker.diagnosis.elections import FEW_VOTES, Elections
 from harness.checker.diagnosis.exits import Exits
 from harness.checker.diagnosis.followers import Followers
+from harness.checker.diagnosis.leaders import Leaders
 from harness.checker.diagnosis.members import Members
 from harness.checker.diagnosis.outcomes import Outcomes
 from harness.checker.diagnosis.period import Period
@@ -71,7 +72,7 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
     cluster = Cluster({name: Node(name) for name in record.plan.nodes})
     requests, states = Requests(cluster, record), States(cluster, record)
     ballots = Ballots(cluster, record)
-    groups = (Wire, Disks, Elections, Commits, Followers, Members)
+    groups = (Wire, Disks, Elections, Leaders, Commits, Followers, Members)
     rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests]
     special: Reads | Period | Exits | PreVotes = Reads(cluster, record)
     if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):

@@ -44,6 +44,18 @@ class Disks(Rules):
                 "A node left a gap in the log on its disk.",
                 f"{node.name} wrote entry {first}, but never {span(log.last + 1, first - 1)}.",
             )
+        follows = [first - 1, *(it[1] for it in line["log"])]
+        for (start, _, _), before in zip(line["log"], follows, strict=False):
+            if start != before + 1:
+                conflict = f" It had to replace its entries from {start} on" * (start <= log.last)
+                covered = ", and its log began after a snapshot" * (log.snapshot > 0)
+                self.report(
+                    causes.LOGS_DIVERGE,
+                    t,
+                    "The entries in the log of a node are not at the places of their indexes.",
+                    f"{node.name} wrote entry {start} directly after entry {before}."
+                    + f"{conflict}{covered}." * bool(conflict),
+                )
         for index in range(max(first, log.base + 1), log.last + 1):
             self._removed[node.name].add((index, log.term(index) or 0))
         for start, last, term in line["log"] if sums else ():

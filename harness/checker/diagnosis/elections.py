@@ -31,6 +31,8 @@ class Elections(Rules):
         """(term, candidate) → the end of its log."""
         self._newer: dict[str, tuple[int, str]] = {}
         """Leader → a newer term that a voter has sent to it, and this voter."""
+        self._asked: set[tuple[str, int, str]] = set()
+        """(node, term, candidate) for each candidate or leader that a node has heard of."""
         self._voters: dict[int, tuple[str, ...]] = {}
         self._vote_is_from_disk: set[str] = set()
         """The nodes that have saved no term or vote since their start."""
@@ -62,6 +64,16 @@ class Elections(Rules):
         if vote is None:
             return
         self._saved[term, vote].add(node.name)
+        is_new = (term, vote) != (node.kept_term, node.kept_vote)
+        if is_new and self.cluster.has_messages and (node.name, term, vote) not in self._asked:
+            kept = f"That is its vote of term {node.kept_term}, which a new term must clear."
+            self.report(
+                findings.VOTE_CHANGED,
+                t,
+                "A node saved a vote that no candidate had asked for.",
+                f"{node.name} saved a vote for {vote} in term {term}.",
+                {"kept": kept} if vote == node.kept_vote else {},
+            )
         end = self._ends.get((term, vote))
         # Entries of this term came after the vote, even if a snapshot has saved them before it.
         if vote != node.name and end is not None and end < node.end < (term, 0):
@@ -84,6 +96,11 @@ class Elections(Rules):
         if node.role == "candidate" and line["log"]:
             _, last, term = line["log"][-1]
             self._ends[node.term, node.name] = term, last
+
+    def got_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a request for a vote."""
+        if not line["pre"]:
+            self._asked.add((node.name, line["term"], line["from"]))
 
     def sent_vote(self, t: int, node: Node, line: Fields) -> None:
         """Checks that a candidate describes its log correctly."""
@@ -145,6 +162,7 @@ class Elections(Rules):
                 f"{node.name} went from term {node.term} to term {term} without a restart.",
             )
         elif role == "candidate":
+            self._asked.add((node.name, term, node.name))
             self._ends[term, node.name] = node.end
         elif role == "leader" and node.role == "leader" and term > node.term:
             self.report(
@@ -205,7 +223,8 @@ class Elections(Rules):
             )
 
     def got_append(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes that a leader has learned of a newer term."""
+        """Notes the leader of a term, and that a leader has learned of a newer term."""
+        self._asked.add((node.name, line["term"], line["from"]))  # Some servers vote for it.
         newer = node.role == "leader" and line["term"] > node.term
         if newer and line["from"] in self.cluster.voters(node):
             self._newer[node.name] = line["term"], line["from"]

@@ -43,6 +43,10 @@ class Exits(Rules):
         self._found: dict[str, str] = {}
         self._last: dict[str, int] = {}
         """Node → the time of its last line."""
+        self._events: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        """Node → rare things that it has done, as clauses → the last time."""
+        self._ids: dict[tuple[str, int], Fields] = {}
+        """(node, id) → the first message with this id that the node has sent or received."""
         self._handling: defaultdict[str, list[Fields]] = defaultdict(list)
         """Node → the messages of its last step, if it has done nothing since."""
 
@@ -63,8 +67,30 @@ class Exits(Rules):
             self._last[node.name] = t
             self._handling[node.name].clear()
 
+    def on_role(self, t: int, node: Node, line: Fields) -> None:
+        """Notes the begin or the end of a leadership."""
+        if "leader" in (node.role, line["role"]):
+            did = "become the leader" if line["role"] == "leader" else "stepped down as the leader"
+            self._note(t, node, did)
+
+    def on_config(self, t: int, node: Node, _line: Fields) -> None:
+        """Notes a change of the members."""
+        self._note(t, node, "changed its configuration")
+
+    def on_snapshot(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a snapshot."""
+        self._note(
+            t, node, f"{'installed' if line['index'] > node.log.last else 'taken'} a snapshot"
+        )
+
+    def _note(self, t: int, node: Node, did: str) -> None:
+        if t <= self._until_ns:
+            self._events[node.name][did] = t
+
     def on_message(self, t: int, node: Node, line: Fields) -> None:
         """Notes a message."""
+        if "id" in line:
+            self._ids.setdefault((node.name, line["id"]), line)
         if "to" in line or t - self._last.get(node.name, t) > STEP_NS:
             self.on_durable(t, node, line)
         if "from" in line and t <= self._until_ns:
@@ -90,8 +116,20 @@ class Exits(Rules):
         return (
             f"{words}{node.name} was a {node.role} of term {node.term}, with a snapshot up to "
             f"entry {node.log.snapshot}, commit index {node.commit} and a log up to entry "
-            f"{node.log.last}.{handling}"
+            f"{node.log.last}.{handling}{self._circumstances(node, quoted)}"
         )
+
+    def _circumstances(self, node: Node, error: str) -> str:
+        """Sentences about rare events just before a crash, and about an id in its error."""
+        since = self._last.get(node.name, self._until_ns) - STEP_NS
+        just = listed([did for did, t in self._events[node.name].items() if t >= since])
+        words = f" It had just {just}." * bool(just)
+        for number in re.findall(r"(?<![\d.:])\d{4,20}(?![.:]?\d)", error):
+            if line := self._ids.get((node.name, int(number))):
+                what = "a forwarded write" if "forward" in line["kind"] else "a read index request"
+                whose = f"from {line['from']}" if "from" in line else "that it had sent"
+                return f"{words} {number} is the id of {what} {whose}."
+        return words
 
     def start(self, node: Node, quoted: str) -> str:
         """Sentences about the files of a server that does not start. See :meth:`death`."""
@@ -115,7 +153,8 @@ class Exits(Rules):
             ]
         if changes := listed([*node.files.recent]):
             parts.append(f"It was in the middle of a save, and had {changes}.")
-        parts += filter(None, (self._found.get(node.name), self._repair(node)))
+        repair = "" if node.files.present else self._repair(node)
+        parts += filter(None, (self._found.get(node.name), repair))
         return " ".join(parts)
 
     def _mistake(self, node: Node, error: str) -> Mistake | None:

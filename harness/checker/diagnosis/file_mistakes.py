@@ -20,6 +20,7 @@ UNUSUAL = {
 """Rare kinds of saves, which are hardly next to damage by chance."""
 
 _NUMBER = re.compile(r"[-_.]?[0-9].*")
+_WORD = re.compile(r"[\w.-]*\w")
 _POSITION = re.compile(r"\b(?:byte|offset|position)\W+(\d{1,18})\b")
 
 
@@ -38,9 +39,21 @@ def losses(node: Node, *, power: bool) -> Iterator[Mistake]:
             "The server gives a new file the name of one that it still has.",
             f"It had created {name} again, which replaced what it had appended to this file.",
         )
+    for name, file in files.present.items():
+        if file.overcut:
+            yield Mistake(
+                "When the server repairs a file at its start, it cuts off data that it had synced.",
+                f"It had cut {name} to {file.overcut[0]:,} bytes, although it had reported "
+                f"{file.overcut[1]:,} bytes as saved.",
+            )
+    if files.unreplaced:
+        yield Mistake(
+            "The server removes files before the snapshot that replaces them is saved.",
+            f"It had removed {listed(files.unreplaced)}, and ended before it had created a file.",
+        )
     for _, last, name in files.entries:
-        if file := files.removed.get(name):
-            early = file.writes and file.writes[-1].life < files.life
+        if gone := files.removed.get(name):
+            early = gone.writes and gone.writes[-1].life < files.life
             yield Mistake(
                 "The server removes a file although no snapshot covers all its entries.",
                 f"It had removed {name} with the entries up to {last}, but its snapshot ended at "
@@ -72,6 +85,14 @@ def refusals(files: Files, error: str, *, power: bool) -> Iterator[Mistake]:
             yield Mistake(
                 "The server removes files out of order, and then does not accept the gap.",
                 f"It had removed {name}, but had kept the older {max(older)}.",
+            )
+    known = {*files.present, *files.removed}
+    for name in () if "No such file" in error else _WORD.findall(error):
+        if name not in known and name != _kind(name) and _kind(name) in map(_kind, known):
+            yield Mistake(
+                "The server reads a file that it had not finished creating when it crashed, "
+                "instead of ignoring or removing it.",
+                f"Its error names {name}, and it had never reported this file as complete.",
             )
     for name, file in files.present.items():
         if name in error and not file.synced and name in files.created:

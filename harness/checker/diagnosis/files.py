@@ -46,6 +46,7 @@ class File:
         size, synced: its size, and the size that it had at its last sync.
         passed: what the server did next although the file was not synced, as a clause.
         is_cut: it was cut after the last append.
+        overcut: a recovery cut it from the second size, which was synced, to the first one.
     """
 
     size: int = 0
@@ -53,6 +54,7 @@ class File:
     writes: list[Write] = field(default_factory=list)
     passed: str = ""
     is_cut: bool = False
+    overcut: tuple[int, int] | None = None
 
 
 @dataclass(slots=True)
@@ -77,6 +79,8 @@ class Files:
     overwritten: list[str] = field(default_factory=list)
     _just_removed: dict[str, File] = field(default_factory=dict)
     """The files whose removal may belong to a snapshot that is not in the trace yet."""
+    _has_created: bool = False
+    """Whether a file was created since the last report of a save."""
     _appended: str = ""
     """The file of the last append."""
 
@@ -89,6 +93,7 @@ class Files:
         file = self.present.setdefault(name, File())
         match operation:
             case "create":
+                self._has_created = True
                 self.overwritten += [name] * bool(file.writes)
                 self.created[name] = tuple(it for it in self.present if it != name)
                 self.present[name] = File(size, size)
@@ -99,10 +104,19 @@ class Files:
             case "sync":
                 file.size, file.synced, file.passed = size, size, ""
             case "truncate":
+                saved = max((it.end for it in file.writes if it.saved), default=0)
+                if size < min(saved, file.synced) and file.writes[-1].life < self.life:
+                    file.overcut = file.overcut or (size, saved)
                 file.size, file.synced, file.is_cut = size, min(size, file.synced), True
                 file.writes = [it for it in file.writes if it.start < size]
             case _:
                 self._just_removed[name] = self.present.pop(name)
+
+    @property
+    def unreplaced(self) -> list[str]:
+        """The files with entries that were just removed, if no new file came before."""
+        needed = {name for _, _, name in self.entries}
+        return [] if self._has_created else [it for it in self._just_removed if it in needed]
 
     def _pass(self, did: str) -> None:
         if (file := self.present.get(self._appended)) and file.synced < file.size:
@@ -111,6 +125,7 @@ class Files:
     def saved(self, what: str) -> None:
         """Notes that the server has reported a save."""
         self.recent.clear()
+        self._has_created = False
         self._pass("reported the data as saved")
         file = self.present.get(self._appended) or self._just_removed.get(self._appended)
         if what and file and file.writes and file.writes[-1].life == self.life:
@@ -133,6 +148,7 @@ class Files:
     def compacted(self, index: int) -> None:
         """Notes a snapshot."""
         self.recent.clear()
+        self._has_created = False
         self.removed |= self._just_removed
         self._just_removed.clear()
         self.entries = [it for it in self.entries if it[1] > index]

@@ -143,7 +143,7 @@ def _no_campaign(period: Period, node: Node, has: str) -> Why:
     rivals = {it["from"] for it in period.got(node, "vote")}
     return Why(
         NO_LEADER,
-        "No election succeeds, because the election time-out of a node that can win never expires.",
+        "No election succeeds, because a node that can win does not campaign.",
         f"{has}, but had not asked for votes since {since}."
         + f" Requests of {names(rivals)} kept arriving, and may have reset the time-out."
         * (len(period.got(node, "vote")) >= SEVERAL),
@@ -163,6 +163,9 @@ def _unanswered(period: Period, ballots: Ballots, node: Node, has: str) -> Itera
             evidence = f"{did}, and {names(granted)} granted them.{period.learners(node)}"
             yield Why(NO_LEADER, mechanism, evidence)
         return
+    if len({it["term"] for it in asked}) == 1 and not any(it["pre"] for it in asked):
+        mechanism = "No election succeeds, because a candidate does not move on to a new term."
+        yield Why(NO_LEADER, mechanism, f"{did}, always in term {asked[0]['term']}.")
     claimed = asked[-1]["last_term"], asked[-1]["last"]
     if claimed < node.end:
         yield Why(
@@ -196,6 +199,10 @@ def _unanswered(period: Period, ballots: Ballots, node: Node, has: str) -> Itera
             "No election succeeds, because voters do not tell a candidate of their newer term.",
             f"{did} from term {node.term}. {names(ahead)} had term {newer}, and never said so.",
         )
+    rivals = (period.sent(it, "vote") for it in period.healthy if it is not node)
+    taken = {it["term"] for lines in rivals for it in lines if not it["pre"]}
+    if not pre and taken >= {it["term"] for it in asked if not it["pre"]}:
+        return  # The voters may have voted for another candidate each time.
     parts = [f"{names(refused)} refused"] * bool(refused)
     parts += [f"{names(others - refused)} did not answer"] * bool(others - refused)
     yield Why(

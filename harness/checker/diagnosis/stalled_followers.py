@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.period import ANSWERS, SEVERAL, Period
-from harness.checker.diagnosis.rule import STEP_NS, Why
+from harness.checker.diagnosis.rule import STEP_NS, Why, names
 from harness.core.causes import STUCK_FOLLOWER
 
 AFTER_SAVE = (*ANSWERS, "vote", "vote-ok", "vote-no")
@@ -33,23 +33,24 @@ def unheard(period: Period, node: Node) -> Iterator[Why]:
 
 
 def mute(period: Period, node: Node) -> Iterator[Why]:
-    """A node sends none of the messages that depend on its disk, not even a request for votes."""
+    """A node follows its leader or could campaign, but sends nothing that depends on its disk."""
     requests = [it for it in period.got(node, "append", "vote") if it["term"] >= node.term]
     last, saved = period.last_sent(node, *AFTER_SAVE), period.saves.get(node.name)
     if len(requests) < SEVERAL or node.role == "leader" or period.sent(node, *AFTER_SAVE):
         return
+    follows = period.sent(node, "forward", "read")
+    could_campaign = node.name in period.cluster.voters(node) and not period.got(node, "append")
+    if not (follows or could_campaign):
+        return
     since = max(period.time(last) if last else 0, node.started)
     has_saved = saved is not None and saved[0] >= max(since - STEP_NS, node.started)
-    others = period.sent(node, "forward", "read", "answer")
     yield Why(
         STUCK_FOLLOWER,
-        "A node holds back all answers and votes, as if it waited for a save that has long ended."
-        if has_saved
-        else "A node stops answering appends and requests for a vote.",
-        f"{node.name} had sent no answer since {since / 1e9:.3f} s, and got {len(requests)} more "
+        "A node holds back all messages that must wait for its disk: answers and votes.",
+        f"{node.name} had sent none since {since / 1e9:.3f} s, and got {len(requests)} more "
         "requests."
-        + (f" It had last saved {saved[1]}." if saved and has_saved else "")
-        + " It still handled the requests of its clients." * bool(others),
+        + (f" Just before, it had saved {saved[1]}." if saved and has_saved else "")
+        + " It still passed requests to its leader." * bool(follows),
     )
 
 
@@ -63,11 +64,12 @@ def behind(period: Period, leader: Node, node: Node) -> Iterator[Why]:
         yield from _unreached(period, leader, node)
     if len(appends) < SEVERAL:
         return
-    if node.term > leader.term and not period.sent(node, "append-no"):
+    if not period.sent(node, *ANSWERS):
         yield Why(
             STUCK_FOLLOWER,
-            "A node ignores a leader of an earlier term, and never tells it of the newer term.",
-            f"{node.name} was in term {node.term}. It got {len(appends)} appends of term "
+            _ignored(period, leader, node),
+            f"{node.name} was in term {node.term}, with the voters "
+            f"{names(period.cluster.voters(node))}. It got {len(appends)} appends of term "
             f"{leader.term} from {leader.name}, and answered none.",
         )
     if period.got(leader, *ANSWERS, sender=node) and node.end < leader.end:
@@ -78,6 +80,20 @@ def behind(period: Period, leader: Node, node: Node) -> Iterator[Why]:
             f"the log of {node.name} stayed at entry {node.log.last}, and {leader.name} had "
             f"{leader.log.last}. {how}",
         )
+
+
+def _ignored(period: Period, leader: Node, node: Node) -> str:
+    """The mechanism for a node that does not answer the appends of a leader."""
+    voters = period.cluster.voters(node)
+    if node.term > leader.term:
+        return "A node ignores a leader of an earlier term, and never tells it of the newer term."
+    if leader.name not in voters:
+        return "A node ignores a leader that is not a voter in its own, outdated configuration."
+    if node.name not in voters:
+        return "A node ignores its leader while it is not a voter in its own configuration."
+    if node.role == "candidate" and node.term == leader.term:
+        return "A candidate ignores the leader of its own term."
+    return "A node does not answer the appends of the leader."
 
 
 def uninformed(period: Period, leader: Node, node: Node) -> Iterator[Why]:
@@ -185,9 +201,11 @@ def _endless_snapshot(period: Period, node: Node) -> tuple[str, str]:
             "the leader keeps sending a snapshot that it already has",
             f"{how} The snapshot ends at entry {index}, and its commit index was {node.commit}.",
         )
-    if len({it["index"] for it in pieces}) >= SEVERAL:
+    if not asked:
+        how += " It rejected them." if period.sent(node, "append-no") else " It answered none."
+    elif len({it["index"] for it in pieces}) >= SEVERAL:
         how += " The transfer began again with each new snapshot of the leader."
-    elif asked and asked[-1]["offset"] not in {it["offset"] for it in pieces}:
+    elif asked[-1]["offset"] not in {it["offset"] for it in pieces}:
         how += f" It kept asking for offset {asked[-1]['offset']}, which the leader never sent."
     elif not any(it["done"] for it in pieces) and not pieces[-1]["bytes"]:
         how += " The last pieces were empty, but none was marked as the last one."

@@ -12,6 +12,8 @@ from harness.core import findings
 from harness.core.run import RunRecord
 
 CAUSE = findings.DIFFERENT_STATES_AT_ONE_INDEX
+STATE_EVERY = 8
+"""A node reports its state after each multiple of this number (docs/trace-format.md)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +24,8 @@ class State:
         loaded: the index of the last snapshot from which the node got its state, or 0.
         how: the way in which it got this snapshot, as a clause.
         previous: the index of the state that the node had reported before.
+        step: the number of entries that the node applied at once.
+        is_continued: ``previous`` is a state of the same step.
     """
 
     fingerprint: str
@@ -29,6 +33,8 @@ class State:
     loaded: int
     how: str
     previous: int
+    step: int
+    is_continued: bool
 
 
 class States(Rules):
@@ -99,7 +105,8 @@ class States(Rules):
             pieces.clear()
 
     def _compare(self, t: int, node: Node, index: int, fingerprint: str, previous: int) -> None:
-        state = State(fingerprint, node.name, *self._loaded[node.name], previous)
+        step = index - node.applied, previous > node.applied and previous != index
+        state = State(fingerprint, node.name, *self._loaded[node.name], previous, *step)
         first = self._states.setdefault(index, state)
         if first.fingerprint == fingerprint:
             self._indexes.setdefault(fingerprint, index)
@@ -121,7 +128,7 @@ class States(Rules):
             self._compare_parts(line["index"])
 
     def _compare_parts(self, index: int) -> None:
-        """Adds a hint that says which parts of a loaded state differ from the original."""
+        """Adds a hint that says in which parts two states differ."""
         lines = self._parts[index]
         other = next((it for it in lines if it["parts"] != lines[0]["parts"]), None)
         if other is None:
@@ -136,8 +143,10 @@ class States(Rules):
                 differences.append(f"other contents in its {name}")
             else:
                 same.append(name if before.strip("0") else f"number of {name}")
+        which = f"Compared with that of {lines[0]['node']}, the state of {other['node']}"
+        which = "The loaded state" if other["node"] == lines[0]["node"] else which
         rest = f" It has the same {listed(same)}." if same else ""
-        self._hints.setdefault("parts", f"The loaded state has {listed(differences)}.{rest}")
+        self._hints.setdefault("parts", f"{which} has {listed(differences)}.{rest}")
 
     def _difference(self, index: int, state: State, first: State) -> tuple[str, str]:
         """The mechanism and the evidence for two different states after an entry."""
@@ -155,17 +164,32 @@ class States(Rules):
         entries = span(min(agreed + 1, index), index)
         repeats = self._repetition(agreed, index)
         evidence = f"{late.node} reached another state than {than} when it applied {entries}."
+        if skipped := self._skipped(index, state, first) or self._skipped(index, first, state):
+            return "A node skipped committed entries when it applied its log.", skipped
         if late.loaded > other.loaded:
             return (
                 "A node that had loaded a snapshot applied entries differently from one "
                 "that had not.",
-                f"{evidence} It had {late.how}, and its fingerprint was still right then. So the "
-                f"snapshot probably omits something that the fingerprint does not cover.{repeats}",
+                f"{evidence} It had {late.how}, and its fingerprint was still right then. The "
+                f"snapshot may omit something that the fingerprint does not cover.{repeats}",
             )
         return (
             "The state machine gave different results for the same entries.",
             f"{evidence} No snapshot explains the difference.{repeats}",
         )
+
+    def _skipped(self, index: int, state: State, other: State) -> str:
+        """Sentences that show that a node has left out the entries before one. May be empty."""
+        same = self._indexes.get(state.fingerprint)
+        wrong = f"{state.node} had another state after entry {index} than {other.node}."
+        if index - state.previous > STATE_EVERY and state.is_continued:
+            return (
+                f"{wrong} It had applied {state.step:,} entries in one step, and the last state "
+                f"that it reported before was the one after entry {state.previous}."
+            )
+        if same is not None and index - same > 1 and same < other.previous:
+            return f"{wrong} That was still the state after entry {same}."
+        return ""
 
     def _bad_snapshot(self, state: State, evidence: str) -> tuple[str, str]:
         index, same = state.loaded, self._indexes.get(state.fingerprint)

@@ -7,6 +7,7 @@ is unknown, and nothing is reported.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING
@@ -59,6 +60,9 @@ RETRY_NS = 100_000_000
 
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a server's last log line."""
+
+_FOLDERS = re.compile(r"(?<!\S)/(?:[^\s/]+/){3,}")
+"""The folders of a long path, which would leave no room for the error."""
 
 
 def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
@@ -242,7 +246,7 @@ def _exits(record: RunRecord, anomaly: Anomaly) -> str:
     """Rule: a server exits after each start. Its last log line gives the reason."""
     if anomaly.kind != findings.DOES_NOT_START_AGAIN or not anomaly.steps:
         return ""
-    reason = anomaly.steps[-1]
+    reason = _FOLDERS.sub("…/", anomaly.steps[-1])
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     return f"The server on {_node(record, anomaly)} exits on its own; {reason}"
 

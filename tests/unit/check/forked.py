@@ -28,6 +28,7 @@ def elected(t: int, node: str, term: int, voter: str) -> list[Line]:
     return [
         role(t, node, "candidate", term),
         *(role(t + 1, it, "follower", term) for it in NODES if it != node),
+        *message(t, node, voter, "vote", term=term, last=0, last_term=0, pre=False, transfer=False),
         vote(t + 2, voter, term, node),
         *message(t + 3, voter, node, "vote-ok", term=term, pre=False),
         role(t + 5, node, "leader", term),

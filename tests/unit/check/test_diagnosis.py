@@ -78,6 +78,22 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
         ([boot(60, "n3", LOG)], findings.VOTE_CHANGED, "restart"),
         ([boot(60, "n1", [[3, 3, 1]], (2, 2), term=2)], DIVERGE, "after a snapshot"),
         ([snapshot(50, "n3", 3, 1)], causes.BAD_SNAPSHOT, "wrong term"),
+        ([vote(50, "n3", 3, "n2")], findings.VOTE_CHANGED, "must clear"),
+        (append(50, "n1", 3, 1, 0), DIVERGE, "wrong term for the entry"),
+        (append(50, "n1", 1, 1, 0, 5), DIVERGE, "had not reached"),
+        ([{**append(50, "n1", 1, 1, 0)[0], "term": 1}], causes.CHANGED_MESSAGE, "another term"),
+        (
+            [
+                apply(50, "n2", 1),
+                *({**apply(48 + it, "n2", it), "term": 2} for it in (3, 4)),
+                *REPAIRED,
+                *append(53, "n1", 4, 2, 0, 4),
+                commit(55, "n1", 4, 2),
+                {**apply(56, "n1", 4, "s1"), "term": 2},
+            ],
+            STATES,
+            "skipped",
+        ),
         ([*CHANGED], causes.CHANGED_MESSAGE, "commit 9 instead of 0"),
         (
             [config(3, "n2", 0, *NODES), config(47, "n2", 5, "n2"), FIFTH],
@@ -192,6 +208,22 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
     assert all(
         it in found.words for it in ("term (log.py)", "entries[index]", "were handle", "prev 7")
     )
+
+
+def test_a_crash_names_what_had_just_happened_and_an_id(tmp_path: Path) -> None:
+    lines = [
+        *message(50, "n3", "n2", "forward", id=4711, sum="abcd0123"),
+        role(52, "n2", "follower", 2),
+    ]
+    crash = Anomaly(findings.SERVER_CRASHED, "n2 crashed.", steps=("KeyError: 4711",), at_ns=53)
+    found = diagnose(run_of(tmp_path, [*FORKED, *lines]), crash)
+    assert found is not None and "stepped down" in found.words
+    assert "4711 is the id of a forwarded write from n3" in found.words
+
+
+def test_a_save_with_indexes_out_of_order(tmp_path: Path) -> None:
+    found = diagnosed(tmp_path, [*FORKED, {**FIFTH, "log": [[5, 5, 2], [5, 5, 2]]}])
+    assert found is not None and "entry 5 directly after entry 5" in found.words
 
 
 def test_different_voters_show_the_index_of_each_configuration(tmp_path: Path) -> None:

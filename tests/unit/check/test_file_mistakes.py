@@ -57,11 +57,22 @@ NO_MISTAKE = "No fault had damaged"
     [
         (REMOVED, "the log has a gap", "removed log-1 with the entries up to 5"),
         (REMOVED[:3], "the log has a gap", NO_MISTAKE),  # The snapshot may cover them.
+        ([change("remove", "log-1")], "the log has a gap", "before the snapshot"),
+        (
+            [restart(5), change("truncate", "log-1", 12)],
+            "log-1 is short",
+            "data that it had synced",
+        ),
         (UNSYNCED, "log-1 ends early", "never synced them. Then it had created log-2"),
         ([change("create", "log-1", 10)], "no entries", "name of one that it still has"),
         ([change("create", "log-0", 10)], "log-1 is wrong", "sorts before"),
-        ([NEXT, change("remove", "log-2"), snapshot(0, "n2", 4, 2)], "log-3", "out of order"),
+        (
+            [NEXT, change("remove", "log-2"), snapshot(0, "n2", 4, 2)],
+            "a log is missing",
+            "out of order",
+        ),
         ([change("create", "snap-4"), change("append", "snap-4", 9)], "snap-4", "in place"),
+        ([], "/data/log-2.part is damaged", "had not finished creating"),
         ([TORN], "log-1: damaged at byte 20", "takes the torn tail"),
         ([TORN, restart(5), *write("log-1", 35), entry(6)], "log-1, offset 20", "without removing"),
         (

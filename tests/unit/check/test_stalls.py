@@ -72,6 +72,20 @@ def brief(term: int) -> list[Line]:
         (repeated(*BEATS, PIECE), causes.STUCK_FOLLOWER, "does not finish"),
         ([role(50, "n1", "follower", 3), *repeated(BEATS[0])], causes.STUCK_FOLLOWER, "newer term"),
         ([DEPOSED, *repeated(ask("n2", "n3", 3, pre=True))], causes.STUCK_FOLLOWER, "holds back"),
+        (repeated(BEATS[0], *BEATS3), causes.STUCK_FOLLOWER, "does not answer the appends"),
+        (
+            [config(50, "n1", 3, "n1", "n3"), *repeated(BEATS[0], *BEATS3)],
+            causes.STUCK_FOLLOWER,
+            "outdated configuration",
+        ),
+        (
+            [
+                role(50, "n2", "candidate", 3),
+                *repeated(ask("n2", "n3", 3, pre=False), refuse("n3", "n2", 3)),
+            ],
+            causes.NO_LEADER,
+            "new term",
+        ),
         (
             [DEPOSED, *repeated(ask("n2", "n3", 3, pre=True), ask("n3", "n1", 3, pre=True)[:1])],
             causes.NO_LEADER,
@@ -104,7 +118,11 @@ def brief(term: int) -> list[Line]:
             causes.STUCK_FOLLOWER,
             "not even heartbeats",
         ),
-        (repeated(*BEATS3, append(0, "n1", 3, 1, 1), REJECT), causes.STUCK_FOLLOWER, "fit its log"),
+        (
+            repeated(*BEATS3, append(0, "n1", 1, 1, 1), [{**it, "prev": 1} for it in REJECT]),
+            causes.STUCK_FOLLOWER,
+            "fit its log",
+        ),
         (
             [REPAIRED, *repeated(append(0, "n1", 4, 2, 0, 4), confirm(2, "n1", 4))],
             causes.STUCK_FOLLOWER,
@@ -130,7 +148,7 @@ def brief(term: int) -> list[Line]:
             causes.NO_LEADER,
             "campaign again",
         ),
-        ([DEPOSED, *repeated(*REFUSED_N1)], causes.NO_LEADER, "never expires"),
+        ([DEPOSED, *repeated(*REFUSED_N1)], causes.NO_LEADER, "does not campaign"),
         (
             [DEPOSED, config(51, "n3", 1, "n1", "n3"), *repeated(*REFUSED_N2)],
             causes.NO_LEADER,
@@ -195,7 +213,11 @@ def test_a_refusal_is_compared_with_the_granted_votes(
             *message(t + 2, "n3", voted, "vote-ok", term=4, pre=True),
         )
     ]
-    third = [*(role(51, it, "follower", 3) for it in ("n2", "n3")), vote(52, "n3", 3, "n1")]
+    third = [
+        *(role(51, it, "follower", 3) for it in ("n2", "n3")),
+        {**ask("n1", "n3", 3, pre=False)[1], "t": 51},
+        vote(52, "n3", 3, "n1"),
+    ]
     refusals = repeated(ask("n2", "n3", 4, pre=True), refuse("n3", "n2", 3))
     found = diagnose(run_of(tmp_path, [*FORKED, *third, *grants, *refusals]), STALL)
     assert found is not None and ("has voted for n1" in found.words) is is_named
