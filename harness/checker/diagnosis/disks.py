@@ -11,6 +11,7 @@ from harness.checker.diagnosis.rule import Rules, span
 from harness.checker.explain.disk_faults import (
     before_start,
     cut_short,
+    destroys,
     fault_words,
     ignored_sync,
     may_have_lost_power,
@@ -94,7 +95,11 @@ class Disks(Rules):
         """Compares what a server has read from its disk with what it had saved."""
         if not node.booted or line.get("identity", 0) != node.identity:
             self._removed[node.name].clear()
+            if node.booted and (line["log"] or line["snapshot"][0]):
+                self._new_identity(t, node, log_at_boot(line))
             return
+        if line["snapshot"][0] > node.log.snapshot:  # A crash came before the snapshot's line.
+            self.on_snapshot(t, node, dict(zip(("index", "term"), line["snapshot"], strict=True)))
         if cut_short(self.record, node.name, t):
             return
         log = log_at_boot(line)
@@ -133,6 +138,18 @@ class Disks(Rules):
             )
         after = f"after {fault_words(fault)}, " if fault else ""
         self.report(cause, t, mechanism, f"{after}{node.name} {evidence}", hints)
+
+    def _new_identity(self, t: int, node: Node, log: DurableLog) -> None:
+        """Reports a node with data and another identity, unless a fault had emptied its disk."""
+        fault = before_start(self.record, node.name, node.started, t)
+        if fault is None or not destroys(fault):
+            self.report(
+                causes.NOT_ON_DISK,
+                t,
+                "A node took a new identity at a restart although it still had its data, so its "
+                "votes and confirmations no longer count.",
+                f"{node.name} started with another identity and a log up to entry {log.last}.",
+            )
 
     def _older_snapshot(self, node: Node, log: DurableLog) -> list[tuple[str, str, str]]:
         if max(log.snapshot, log.last) >= node.log.snapshot:

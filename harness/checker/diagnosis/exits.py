@@ -144,7 +144,8 @@ class Exits(Rules):
         if destroyed := destroyed_before(record, at_ns, node.name):
             parts = [saved, f"Earlier {destroyed}, which may be the reason."]
         elif mistake := self._mistake(node, quoted):
-            return f"{mistake.mechanism} {saved} {mistake.evidence}"
+            found = self._found.get(node.name, "")
+            return f"{mistake.mechanism} {saved} {mistake.evidence} {found}".rstrip()
         else:
             parts = [
                 "No fault had damaged its saved data, so the server does not recover from what its "

@@ -21,6 +21,8 @@ UNUSUAL = {
 
 _NUMBER = re.compile(r"[-_.]?[0-9].*")
 _WORD = re.compile(r"[\w.-]*\w")
+_GARBLED = re.compile(r"(?i)checksum|crc|length|ends|torn|incomplete|short|eof")
+"""Words for a record that is incomplete, and not just in the wrong place."""
 _POSITION = re.compile(r"\b(?:byte|offset|position)\W+(\d{1,18})\b")
 
 
@@ -101,22 +103,26 @@ def refusals(files: Files, error: str, *, power: bool) -> Iterator[Mistake]:
                 f"It had created {name} empty, and had not yet filled and synced it.",
             )
         elif name in error and (position := _POSITION.search(error)):
-            yield from _unreadable(name, file, int(position[1]), power=power)
+            torn = power and bool(_GARBLED.search(error))
+            yield from _unreadable(name, file, int(position[1]), torn=torn)
 
 
-def _unreadable(name: str, file: File, position: int, *, power: bool) -> Iterator[Mistake]:
-    """Finds the append that wrote the byte at which the server reports damage."""
+def _unreadable(name: str, file: File, position: int, *, torn: bool) -> Iterator[Mistake]:
+    """Finds the append that wrote a damaged byte.
+
+    ``torn`` is whether a write that a power loss has torn can explain the error.
+    """
     writes = [it for it in file.writes if it.start <= position < it.end]
     if not writes:
         return
     write, at = writes[0], f"Byte {position} of {name}"
-    if not write.saved and write is not file.writes[-1] and len(writes) + power > 1:
+    if not write.saved and write is not file.writes[-1] and torn:
         yield Mistake(
             "The server appends to a file without removing a torn tail first.",
             f"{at} belongs to a write that a crash had interrupted. The server had started again "
             "and had appended to the file, but had never cut it.",
         )
-    elif not write.saved and power:
+    elif not write.saved and torn:
         yield Mistake(
             "The server takes the torn tail that a power loss has left for damage.",
             f"{at} belongs to its last write, which it had not yet reported as saved.",
@@ -129,10 +135,11 @@ def _unreadable(name: str, file: File, position: int, *, power: bool) -> Iterato
     else:
         before = file.writes[max(0, file.writes.index(write) - 1)]
         borders = before is not write and write.start == position and bool(before.saved)
-        words = f"{at} belongs to the write in which it {listed(write.saved or ['saved nothing'])}."
+        which = f"the write in which it {listed(write.saved)}" if write.saved else "an open save"
+        words = f"{at} belongs to {which}."
         words += f" In the write before, it had {listed(before.saved)}." * borders
         when = next((it for did, it in UNUSUAL.items() if did in words), "")
-        yield Mistake(f"The server cannot read what it has written and synced itself{when}.", words)
+        yield Mistake(f"The server cannot read what it has written itself{when}.", words)
 
 
 def _kind(name: str) -> str:

@@ -169,6 +169,16 @@ class Followers(Rules):
         if not any(it.last or it.compared for it in own.terms.values()) and not own.step:
             mechanism = "After a start, a node took entries for committed without a leader's word."
             evidence = f"{did}, although no leader had reached it since its start."
+        elif old := [
+            it
+            for it in own.step
+            if it["kind"] == "append" and it["term"] < node.term and it["commit"] >= index
+        ]:
+            mechanism = "A follower accepted an append from the leader of an earlier term."
+            evidence = (
+                f"{did} when it was in term {node.term} and got an append of term "
+                f"{old[-1]['term']} from {old[-1]['from']}."
+            )
         elif reads:
             mechanism = (
                 "A follower took a read index for its commit index, although it had not compared "

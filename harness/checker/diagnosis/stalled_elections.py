@@ -140,13 +140,10 @@ def _no_campaign(period: Period, node: Node, has: str) -> Why:
             f"{has}. It had last asked at {period.when(asked)}, and never repeated the request.",
         )
     since = "its start" if heard <= node.started else "it had last heard a leader"
-    rivals = {it["from"] for it in period.got(node, "vote")}
     return Why(
         NO_LEADER,
         "No election succeeds, because a node that can win does not campaign.",
-        f"{has}, but had not asked for votes since {since}."
-        + f" Requests of {names(rivals)} kept arriving, and may have reset the time-out."
-        * (len(period.got(node, "vote")) >= SEVERAL),
+        f"{has}, but had not asked for votes since {since}.",
     )
 
 

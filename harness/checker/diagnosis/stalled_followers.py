@@ -206,7 +206,8 @@ def _endless_snapshot(period: Period, node: Node) -> tuple[str, str]:
     elif len({it["index"] for it in pieces}) >= SEVERAL:
         how += " The transfer began again with each new snapshot of the leader."
     elif asked[-1]["offset"] not in {it["offset"] for it in pieces}:
-        how += f" It kept asking for offset {asked[-1]['offset']}, which the leader never sent."
+        how += f" It kept asking for offset {asked[-1]['offset']}."
+        return "the leader ignores which piece of a snapshot it asks for", how
     elif not any(it["done"] for it in pieces) and not pieces[-1]["bytes"]:
         how += " The last pieces were empty, but none was marked as the last one."
     return "the transfer of a snapshot does not finish", how

@@ -78,6 +78,17 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
         ([boot(60, "n3", LOG)], findings.VOTE_CHANGED, "restart"),
         ([boot(60, "n1", [[3, 3, 1]], (2, 2), term=2)], DIVERGE, "after a snapshot"),
         ([snapshot(50, "n3", 3, 1)], causes.BAD_SNAPSHOT, "wrong term"),
+        (
+            [{**boot(60, "n3", LOG, term=2, vote="n2"), "identity": 77}],
+            causes.NOT_ON_DISK,
+            "new identity",
+        ),
+        ([boot(60, "n3", [], (4, 1), term=2, vote="n2")], causes.BAD_SNAPSHOT, "wrong term"),
+        (
+            [{**append(50, "n3", 4, 2, 0, 4)[1], "from": "n1", "term": 1}, commit(52, "n3", 4, 2)],
+            DIVERGE,
+            "earlier term",
+        ),
         ([vote(50, "n3", 3, "n2")], findings.VOTE_CHANGED, "must clear"),
         (append(50, "n1", 3, 1, 0), DIVERGE, "wrong term for the entry"),
         (append(50, "n1", 1, 1, 0, 5), DIVERGE, "had not reached"),

@@ -73,8 +73,13 @@ NO_MISTAKE = "No fault had damaged"
         ),
         ([change("create", "snap-4"), change("append", "snap-4", 9)], "snap-4", "in place"),
         ([], "/data/log-2.part is damaged", "had not finished creating"),
-        ([TORN], "log-1: damaged at byte 20", "takes the torn tail"),
-        ([TORN, restart(5), *write("log-1", 35), entry(6)], "log-1, offset 20", "without removing"),
+        ([TORN], "log-1: wrong length at byte 20", "takes the torn tail"),
+        ([TORN], "log-1: entry 9 follows 5 at byte 20", "cannot read"),
+        (
+            [TORN, restart(5), *write("log-1", 35), entry(6)],
+            "log-1, offset 20: bad CRC",
+            "without removing",
+        ),
         (
             [TORN, restart(5), change("truncate", "log-1", 20), *write("log-1", 35), entry(6)],
             "log-1: damaged at byte 20",
