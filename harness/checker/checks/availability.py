@@ -157,7 +157,8 @@ def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> 
 
 
 def _is_served(write: Operation) -> bool:
-    return write.outcome is Outcome.OK or write.error == MISMATCH
+    """Whether a write got its result. An error with a revision has passed through the log."""
+    return write.outcome is Outcome.OK or write.error == MISMATCH or write.position is not None
 
 
 def _silences(writes: Sequence[Operation], window: Window) -> Iterator[tuple[int, int]]:

@@ -275,3 +275,10 @@ def test_a_node_that_refuses_every_write(
     )
     result = AvailabilityCheck().check(Evidence(history, NODES, faults=faults), Limits())
     assert [it.sentence[:14] for it in result.anomalies] == ["n3 served none"] * wrong
+
+
+def test_an_error_with_a_revision_is_no_refusal() -> None:
+    answered = [replace(it, node=NODES[it.index % 3]) for it in writes((range(140),)).operations]
+    wrong = [replace(it, outcome=Outcome.FAIL, error="bad", position=it.index) for it in answered]
+    history = History([(wrong if it.node == "n3" else answered)[it.index] for it in answered])
+    assert not AvailabilityCheck().check(Evidence(history, NODES), Limits()).anomalies
