@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -43,11 +44,12 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
     done = harness_process(
         *("run", "--compose", str(STORE / "docker-compose.yml"), "--client"),
         *(str(STORE / "client.py"), "--nemesis", "partition:leader", "--time-limit", "12"),
+        "--keep-going",  # A stale read could otherwise end the run before the partition.
         cwd=tmp_path,
     )
     assert done.returncode == 1, done.stdout + done.stderr
     assert "store · register · partition:leader · docker · 3 nodes" in done.stdout
-    assert "partition a | " in done.stdout
+    assert re.search(r"partition [abc] \| ", done.stdout)
     assert not [
         it for it in engine.containers("com.docker.compose.project") if "harness" in it.name
     ]
