@@ -74,6 +74,9 @@ def behind(period: Period, leader: Node, node: Node) -> Iterator[Why]:
         )
     if period.got(leader, *ANSWERS, sender=node) and node.end < leader.end:
         mechanism, how = _without_entries(period, leader, node)
+        if node.emptied is not None and not node.log.last:
+            mechanism = "the leader ignores its answers since it has returned on an empty disk"
+            how += " The leader may still have its old identity or progress."
         yield Why(
             STUCK_FOLLOWER,
             f"{BEHIND} {mechanism}.",

@@ -14,7 +14,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 from tests.unit.check.diagnoses import run_of
 from tests.unit.check.forked import FIFTH, FORKED, append, confirm, elected, message
-from tests.unit.check.lines import Line, apply, commit, config, durable, role, vote
+from tests.unit.check.lines import Line, apply, boot, commit, config, durable, role, vote
 from tests.unit.reports.records import fault
 
 STALL = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, "n1 does not serve", at_ns=10 * SECOND)
@@ -68,6 +68,11 @@ def brief(term: int) -> list[Line]:
     [
         (repeated(append(0, "n1", 3, 2, 1), REJECT), causes.STUCK_FOLLOWER, "go back"),
         (repeated(*BEATS), causes.STUCK_FOLLOWER, "no entries"),
+        (
+            [{**boot(50, "n1"), "identity": 77}, *repeated(*BEATS)],
+            causes.STUCK_FOLLOWER,
+            "empty disk",
+        ),
         ([PIECE[0], *repeated(*BEATS)], causes.STUCK_FOLLOWER, "repeat a snapshot"),
         (repeated(*BEATS, PIECE), causes.STUCK_FOLLOWER, "does not finish"),
         ([role(50, "n1", "follower", 3), *repeated(BEATS[0])], causes.STUCK_FOLLOWER, "newer term"),
