@@ -49,7 +49,8 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Why]
         )
     requests.catch_up()
     open_ = [it for it in period.got(leader, "forward") if (it["from"], it["id"]) not in answered]
-    dropped = [it for it in open_ if it["sum"] not in (*requests.indexes, *leader.log.sums)]
+    appended = {*requests.indexes, *leader.log.sums}
+    dropped = [it for it in open_ if it["sum"] not in appended]
     if len(dropped) >= SEVERAL:
         reused = all(requests.reused(period.cluster.nodes[it["from"]], it["id"]) for it in dropped)
         yield Why(
