@@ -101,7 +101,7 @@ for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken"
     else:
         raise AssertionError(name)
 disks.ask("n1", "obey", full=True)
-os.truncate(top / "l", 1)
+os.truncate(top / "log", 1)  # The power losses may have emptied the file "l".
 os.unlink(top / "l")
 disks.ask("n1", "obey")
 
