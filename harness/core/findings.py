@@ -208,7 +208,7 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     ("no service", "A connected majority acknowledged no write for too long."),
     (
         "no service at a node",
-        "A node was running and connected, but left every call without an answer.",
+        "A node was running and connected, but served no writes or no reads for too long.",
     ),
 )
 (ANSWERED_ALONE,) = _group(

@@ -1,4 +1,4 @@
-"""Availability: a cluster with a healthy majority of its voters must answer writes.
+"""Availability: a cluster with a healthy majority of its voters must answer writes and reads.
 
 A cluster that never answers makes no mistake, but is useless. No other check would report it.
 """
@@ -6,14 +6,14 @@ A cluster that never answers makes no mistake, but is useless. No other check wo
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from harness.checker.checks.catching_up import CatchingUp
 from harness.checker.checks.healthy_majority import Window, windows
 from harness.checker.checks.results import counted, result_of
 from harness.core import findings
 from harness.core.columns import between, of_form
-from harness.core.operations import MISMATCH, History, Operation, Outcome
+from harness.core.operations import MISMATCH, READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
@@ -38,7 +38,7 @@ LEAST_TURNS = 10
 
 
 class AvailabilityCheck:
-    """Reports a healthy majority, or a single node in it, that answered no write for too long.
+    """Reports a healthy majority, or a single node in it, that did not serve for too long.
 
     The check is only for runs with simulated time. On a busy host, a cluster that gets no processor
     time looks the same as one that does not answer.
@@ -49,8 +49,8 @@ class AvailabilityCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in linear time for each :class:`Window`."""
         bound = max(LEAST_NS, ELECTIONS * evidence.election_ms * MILLISECOND)
-        reads = ("read", "snapshot")
-        writes = of_form(evidence.history.operations, lambda it: it.call.f not in reads)
+        reads = of_form(evidence.history.operations, lambda it: it.call.f in READS)
+        writes = of_form(evidence.history.operations, lambda it: it.call.f not in READS)
         if TXN in evidence.history.called():
             writes = of_form(writes, lambda it: not only_reads(it.call))
         found: list[Anomaly] = []
@@ -64,6 +64,7 @@ class AvailabilityCheck:
             checked += 1
             found += _silent_nodes(writes, window, bound, catching_up)
             found += _refusing_nodes(writes, window, bound)
+            found += _nodes_without_reads(reads, writes, window, bound, catching_up)
             for silence in _silences(writes, window):
                 longest = max(longest, silence[1] - silence[0])
                 for since, until in _standstills(*silence, window, bound, catching_up):
@@ -101,29 +102,44 @@ def _standstills(
     return [it for it in itertools.pairwise([since, *steps, until]) if it[1] - it[0] > bound]
 
 
+def _failures(
+    calls: Sequence[Operation], window: Window, bound: int, fails: Callable[[Operation], bool]
+) -> Iterator[tuple[str, list[Operation]]]:
+    """Each healthy node with calls that all failed in a row, for longer than ``bound``."""
+    during = between(calls, "start", window.since, window.until - 1)
+    if sum(History(during).outcomes()[1:]) < LEAST_CALLS:
+        return
+    for node in sorted(window.healthy):
+        for failed, group in itertools.groupby((it for it in during if it.node == node), fails):
+            row = list(group)
+            if failed and len(row) >= LEAST_CALLS and row[-1].start - row[0].start > bound:
+                yield node, row
+
+
+def _at_a_node(sentence: str, row: Sequence[Operation]) -> Anomaly:
+    return _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
+
+
+def _count(row: Sequence[Operation], noun: str) -> str:
+    return f"{counted(len(row), noun)} in {show_ms(row[-1].start - row[0].start)}"
+
+
+def _served(writes: Sequence[Operation], row: Sequence[Operation]) -> list[Operation]:
+    """The writes that were served between the first and the last call of a row."""
+    return [it for it in between(writes, "start", row[0].start, row[-1].start) if _is_served(it)]
+
+
 def _silent_nodes(
     writes: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
 ) -> Iterator[Anomaly]:
     """Finds healthy nodes that answered no write for longer than ``bound`` (nanoseconds)."""
-    during = between(writes, "start", window.since, window.until - 1)
-    if History(during).outcomes()[2] < LEAST_CALLS:
-        return
-    for node in sorted(window.healthy):
-        own = [it for it in during if it.node == node]
-        for answered, group in itertools.groupby(own, lambda it: it.outcome is not Outcome.INFO):
-            called = list(group)
-            since, until = called[0].start, called[-1].start
-            if answered or len(called) < LEAST_CALLS:
-                continue
-            if _standstills(since, until, window, bound, catching_up):
-                yield _anomaly(
-                    findings.NO_SERVICE_AT_A_NODE,
-                    f"{node} did not answer {counted(len(called), 'write')} in "
-                    f"{show_ms(until - since)}, although it was running and connected to a "
-                    "majority.",
-                    called[0],
-                    until,
-                )
+    for node, row in _failures(writes, window, bound, lambda it: it.outcome is Outcome.INFO):
+        if _standstills(row[0].start, row[-1].start, window, bound, catching_up):
+            yield _at_a_node(
+                f"{node} did not answer {_count(row, 'write')}, although it was running and "
+                "connected to a majority.",
+                row,
+            )
 
 
 def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> Iterator[Anomaly]:
@@ -134,26 +150,41 @@ def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> 
     """
     if window.cut or window.healthy != window.voters:
         return
-    during = between(writes, "start", window.since, window.until - 1)
-    for node in sorted(window.healthy):
-        own = [it for it in during if it.node == node]
-        for is_served, group in itertools.groupby(own, _is_served):
-            called = list(group)
-            since, until = called[0].start, called[-1].start
-            refused = sum(it.outcome is Outcome.FAIL for it in called)
-            if is_served or refused < LEAST_CALLS or until - since <= bound:
-                continue
-            others = [it for it in between(during, "start", since, until) if _is_served(it)]
-            turns = sum(one.node != other.node for one, other in itertools.pairwise(others))
-            if turns >= LEAST_TURNS and others[0].start + bound < others[-1].start:
-                yield _anomaly(
-                    findings.NO_SERVICE_AT_A_NODE,
-                    f"{node} served none of {counted(len(called), 'write')} in "
-                    f"{show_ms(until - since)}, although it was connected to all other nodes and "
-                    "they served.",
-                    called[0],
-                    until,
-                )
+    for node, row in _failures(writes, window, bound, lambda it: not _is_served(it)):
+        refused, others = sum(it.outcome is Outcome.FAIL for it in row), _served(writes, row)
+        turns = sum(one.node != other.node for one, other in itertools.pairwise(others))
+        in_turns = turns >= LEAST_TURNS and others[0].start + bound < others[-1].start
+        if refused >= LEAST_CALLS and in_turns:
+            yield _at_a_node(
+                f"{node} served none of {_count(row, 'write')}, although it was connected to all "
+                "other nodes and they served.",
+                row,
+            )
+
+
+def _nodes_without_reads(
+    reads: Sequence[Operation],
+    writes: Sequence[Operation],
+    window: Window,
+    bound: int,
+    catching_up: CatchingUp,
+) -> Iterator[Anomaly]:
+    """Finds healthy nodes that served writes but no read for longer than ``bound``.
+
+    The writes show that the node reaches a leader. A read may also have to wait until the node has
+    caught up.
+    """
+    if window.cut:
+        return
+    for node, failed in _failures(reads, window, bound, lambda it: it.outcome is not Outcome.OK):
+        own = [it for it in _served(writes, failed) if it.node == node]
+        row = [it for it in failed if own and own[0].start <= it.start <= own[-1].start]
+        if len(row) >= LEAST_CALLS and _standstills(
+            row[0].start, row[-1].start, window, bound, catching_up
+        ):
+            yield _at_a_node(
+                f"{node} served none of {_count(row, 'read')}, although it served writes.", row
+            )
 
 
 def _is_served(write: Operation) -> bool:

@@ -282,3 +282,25 @@ def test_an_error_with_a_revision_is_no_refusal() -> None:
     wrong = [replace(it, outcome=Outcome.FAIL, error="bad", position=it.index) for it in answered]
     history = History([(wrong if it.node == "n3" else answered)[it.index] for it in answered])
     assert not AvailabilityCheck().check(Evidence(history, NODES), Limits()).anomalies
+
+
+@pytest.mark.parametrize(
+    ("reads", "written", "wrong"),
+    [
+        (GAP, (range(140),), True),
+        ((range(40), range(55, 140)), (range(140),), False),
+        ((range(60, 140),), (range(45, 140),), False),
+    ],
+    ids=["a long gap", "a short gap", "the writes began late"],
+)
+def test_a_node_that_serves_writes_but_no_reads(
+    reads: tuple[range, ...], written: tuple[range, ...], *, wrong: bool
+) -> None:
+    both = [
+        *writes(written).operations,
+        *(replace(it, call=Call("read", "k")) for it in writes(reads).operations),
+    ]
+    history = History(sorted(both, key=lambda it: it.start))
+    found = AvailabilityCheck().check(Evidence(history, NODES), Limits()).anomalies
+    assert any(it.sentence.startswith("n2 served none of 50 reads") for it in found) == wrong
+    assert wrong or not any("reads" in it.sentence for it in found)
