@@ -17,7 +17,9 @@ from harness.target import VERSION
 from harness.target.codec import decode, frame
 from harness.target.events import (
     Answer,
+    Change,
     ClientEvent,
+    Compact,
     Effect,
     Event,
     PeerMessage,
@@ -26,6 +28,7 @@ from harness.target.events import (
     Reply,
     RoleChanged,
     Send,
+    Transfer,
     Unreachable,
     Write,
 )
@@ -33,7 +36,7 @@ from harness.target.http import RequestError, route
 from harness.target.node import Node, NodeConfig
 from harness.target.raft.ready import LEADER, Save
 from harness.target.storage import Storage
-from harness.target.trace import Trace
+from harness.target.trace import Operated, Trace
 
 if TYPE_CHECKING:
     from harness.core.simulation import Host
@@ -142,6 +145,15 @@ class Driver:
         """Adds a client's request to the next batch, as an event. Its ``ref`` must be unique."""
         self._clients[event.ref] = respond
         self._events.append(event)
+        if isinstance(event, (Transfer, Change, Compact)):
+            self._trace.operated(event)
+            self._clients[event.ref] = partial(self._respond_to_operator, event, respond)
+
+    def _respond_to_operator(
+        self, event: Operated, respond: Respond, status: int, body: Mapping[str, object]
+    ) -> None:
+        self._trace.operated(event, str(body.get("error", "ok")))
+        respond(status, body)
 
     def status(self) -> dict[str, object]:
         """The answer to ``GET /v1/status``."""

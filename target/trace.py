@@ -16,12 +16,15 @@ from harness.target.events import (
     Acknowledged,
     Answer,
     Applied,
+    Change,
     Committed,
+    Compact,
     Configured,
     Forward,
     ForwardReply,
     PeerMessage,
     RoleChanged,
+    Transfer,
 )
 from harness.target.node import Boot
 from harness.target.raft.membership import Configuration
@@ -44,6 +47,7 @@ from harness.target.raft.ready import Save
 from harness.target.requests import NOT_LEADER, encode
 
 Traced: TypeAlias = Acknowledged | Applied | Committed | Configured | RoleChanged
+Operated: TypeAlias = Transfer | Change | Compact
 
 _FLAG = ("false", "true")
 _FIELDS: dict[type, Callable[[Any], str]] = {
@@ -152,6 +156,18 @@ class Trace:
                 self._line("role", f'"role":"{role}","term":{term}')
             case Configured(index, voters):
                 self._line("config", f'"index":{index},"voters":{json.dumps(voters)}')
+
+    def operated(self, event: Operated, result: str | None = None) -> None:
+        """Writes an operator's request, or its ``result``."""
+        match event:
+            case Transfer():
+                request, about = "transfer", event.to
+            case Change():
+                request, about = event.action, event.node
+            case Compact():
+                request, about = "compact", ""
+        fields = {"request": request, "about": about, "result": result}
+        self._line("operator", json.dumps(fields)[1:-1])
 
     def parts(self, index: int, parts: Mapping[str, tuple[int, int]]) -> None:
         """Writes the parts of the state that a snapshot was taken from, or has restored."""

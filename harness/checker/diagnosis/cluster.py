@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from harness.checker.diagnosis.files import REPLACED, RESET, Files
+from harness.checker.diagnosis.files import REPLACED, RESET, VOTED, Files
 from harness.checker.invariants.node import DurableLog, NodeView
 
 Fields: TypeAlias = Mapping[str, Any]
@@ -26,12 +26,14 @@ class Node(NodeView):
         emptied: when it last started on an empty disk. None if it never lost its disk.
         stepped_down: it has just stopped leading, so its next commit may still be a leader's.
         files: what it did with its files.
+        installed: the index of the last snapshot that it has got from a leader since its start.
     """
 
     role: str = "follower"
     started: int = 0
     emptied: int | None = None
     stepped_down: bool = False
+    installed: int = 0
     files: Files = field(default_factory=Files)
 
     @property
@@ -42,13 +44,29 @@ class Node(NodeView):
 
 @dataclass(slots=True)
 class Leader:
-    """The leader of a term. ``log`` and ``commit`` are those that it had at its election."""
+    """The leader of a term. ``log`` and ``commit`` are those that it had at its election.
+
+    Attributes:
+        transfers: the nodes to which it has begun to transfer its leadership.
+        snapshots: the nodes to which it has sent a snapshot.
+        voters: all nodes that have been its voters.
+    """
 
     node: str
     term: int
     t: int
     log: DurableLog
     commit: int
+    transfers: list[str] = field(default_factory=list)
+    snapshots: set[str] = field(default_factory=set)
+    voters: set[str] = field(default_factory=set)
+
+    def transferred(self) -> str:
+        """A sentence about a transfer that has failed. Empty if there was none."""
+        if not self.transfers:
+            return ""
+        to = self.transfers[-1]
+        return f" Earlier in this term, {self.node} had begun a transfer to {to}, which failed."
 
     def term_at(self, index: int) -> int | None:
         """The term of its entry at ``index``, once it has one. None if that is in a snapshot."""
@@ -110,7 +128,7 @@ class Cluster:
             node.emptied, node.files = t, Files()
         node.started_on(line.get("identity", 0))
         node.booted, node.started, node.role, node.stepped_down = True, t, "follower", False
-        node.log = log_at_boot(line)
+        node.log, node.installed = log_at_boot(line), 0
         node.files.started(node.log.snapshot, node.log.last)
         node.term = node.kept_term = line["term"]
         node.kept_vote = line["vote"]
@@ -124,15 +142,33 @@ class Cluster:
         """Notes a ``role`` line."""
         node.stepped_down |= node.role == "leader"
         node.role, node.term = line["role"], line["term"]
+        node.files.recovered()
         if node.role == "leader" and node.term not in self.leaders:
             log = node.log
             copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
             self.leaders[node.term] = Leader(node.name, node.term, t, copy, node.commit)
+            self.leaders[node.term].voters.update(self.voters(node))
+
+    def leadership(self, node: Node) -> Leader | None:
+        """The current leadership of a node. None if it does not lead."""
+        leader = self.leaders.get(node.term) if node.role == "leader" else None
+        return leader if leader is not None and leader.node == node.name else None
+
+    def operator(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes an ``operator`` line."""
+        leader = self.leadership(node)
+        if leader and (line["request"], line["result"]) == ("transfer", "ok"):
+            leader.transfers.append(line["about"])
+
+    def sent_snapshot(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a piece of a snapshot."""
+        if leader := self.leadership(node):
+            leader.snapshots.update(line["to"])
 
     def vote(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``vote`` line."""
         node.kept_term, node.kept_vote = line["term"], line["vote"]
-        node.files.saved("saved its term and vote")
+        node.files.saved(VOTED)
 
     def file(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``file`` line."""
@@ -141,6 +177,8 @@ class Cluster:
     def durable(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``durable`` line."""
         first, before = line["from"], node.log.last
+        if not line["log"] and first == node.log.snapshot + 1:
+            node.installed = node.log.snapshot
         node.log.replace_from(first, line["log"], line.get("sums"))
         did = REPLACED if first <= before else "appended"
         entries = f"{did} the entries {first} to {node.log.last}"
@@ -170,6 +208,8 @@ class Cluster:
     def config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``config`` line."""
         node.use_config(line["index"], tuple(line["voters"]))
+        if leader := self.leadership(node):
+            leader.voters.update(line["voters"])
         if node.role == "leader" and line["index"] > node.log.last:
             self._note_config(t, node.configs[-1], node.term)
 

@@ -6,13 +6,13 @@ from collections import defaultdict
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
 from harness.checker.diagnosis.elections import EMPTIED, ITSELF, NO_VOTER, counts_itself, hints_of
-from harness.checker.diagnosis.rule import Rules, names
+from harness.checker.diagnosis.rule import STEP_NS, WEAK, Rules, names
 from harness.checker.invariants.majority import quorums
 from harness.core import causes, findings
 from harness.core.run import RunRecord
 
 FEW_COPIES = "A leader committed an entry without a majority of the voters."
-CONFIRMED, REJECTED, LATE = "confirmed", "rejected", "late"
+CONFIRMED, REJECTED, LATE, SENT = "confirmed", "rejected", "late", "sent"
 
 
 class Commits(Rules):
@@ -24,6 +24,8 @@ class Commits(Rules):
         """(leader, its term, kind of answer) → follower → the highest index in such an answer."""
         self._led: defaultdict[str, list[int]] = defaultdict(list)
         """Node → the terms that it has led since its start."""
+        self._step: dict[str, tuple[int, Fields]] = {}
+        """Leader → the last confirmation that it has got since it last saved, and its time."""
 
     def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
         """Forgets what a node had only in memory."""
@@ -34,8 +36,9 @@ class Commits(Rules):
         if line["role"] == "leader":
             self._led[node.name].append(line["term"])
 
-    def got_append_ok(self, _t: int, node: Node, line: Fields) -> None:
+    def got_append_ok(self, t: int, node: Node, line: Fields) -> None:
         """Notes a confirmation."""
+        self._step[node.name] = t, line
         late = line["term"] < node.term
         known = self._answers[node.name, node.term, LATE if late else CONFIRMED]
         if line["index"] > known.get(line["from"], 0):
@@ -45,6 +48,16 @@ class Commits(Rules):
         """Notes a rejection."""
         known = self._answers[node.name, node.term, REJECTED]
         known[line["from"]] = max(line["index"], line["prev"], known.get(line["from"], 0))
+
+    def sent_append(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes how far a leader has sent its log."""
+        if line["entries"]:
+            known = self._answers[node.name, line["term"], SENT]
+            known.update(dict.fromkeys(line["to"], line["prev"] + line["entries"]))
+
+    def on_durable(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes that a leader's next commit may be due to its own save."""
+        self._step.pop(node.name, None)
 
     def _reached(self, node: Node, term: int, kind: str, index: int) -> set[str]:
         return {it for it, at in self._answers[node.name, term, kind].items() if at >= index}
@@ -119,7 +132,7 @@ class Commits(Rules):
             "rejected an append at this index": self._reached(node, term, REJECTED, index),
             "not yet synced the entry to its own disk": {node.name} & {*voters},
         }
-        hints = hints_of(more, valid, len(voters))
+        hints = hints_of(more, valid, len(voters)) | self._left_out(t, node, index, valid)
         if node.name not in voters and 2 * (len(valid) + 1) > len(voters):
             hints[ITSELF] = counts_itself(node)
         did = "had confirmed it in this term" if cluster.has_messages else "had it on disk"
@@ -132,6 +145,33 @@ class Commits(Rules):
             hints,
             unless=lambda: not cluster.has_messages and is_majority(had | having()),
         )
+
+    def _left_out(self, t: int, node: Node, index: int, valid: set[str]) -> dict[str, str]:
+        """Hints about the voters that had not confirmed a committed entry."""
+        leader, voters, hints = self.cluster.leadership(node), {*self.cluster.voters(node)}, {}
+        if leader is None:
+            return {}
+        confirmed = self._answers[node.name, node.term, CONFIRMED]
+        if former := (leader.voters - voters) & self._reached(node, node.term, CONFIRMED, index):
+            hints["former"] = f"{names(former)} had lost the vote during this leadership."
+        behind = {
+            it for it in leader.snapshots & voters if confirmed.get(it, 0) < node.log.snapshot
+        }
+        if behind and 2 * len(valid) > len(voters - behind):
+            hints["behind"] = (
+                f"That is a majority only without {names(behind)}, to which it was sending a "
+                "snapshot."
+            )
+        sent = self._reached(node, node.term, SENT, index) & (voters - valid)
+        if 2 * len(sent | valid) > len(voters):
+            hints[WEAK + "sent"] = f"{names(sent)} had only been sent the entry."
+        when, answer = self._step.get(node.name, (0, None))
+        if answer and t - when < STEP_NS and answer["from"] in sent:
+            hints[WEAK + "lower"] = (
+                f"The commit followed an answer of {answer['from']} that confirmed only entry "
+                f"{answer['index']}."
+            )
+        return hints
 
     def on_ack(self, t: int, node: Node, line: Fields) -> None:
         """Checks that a write is committed before it is acknowledged."""

@@ -50,7 +50,11 @@ STALL_NS = 5 * SECOND
 DAMAGE = (OSError, LookupError, TypeError, ValueError, AttributeError)
 """The errors that lines of the wrong shape can cause."""
 
-EVENTS = ("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply", "file")
+EVENTS = (
+    *("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply"),
+    *("file", "operator", "sent_snapshot"),
+)
+"""The methods with which :class:`Cluster` follows the traces."""
 
 Handler = Callable[[int, Node, Fields], None]
 
@@ -110,7 +114,7 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
                 if anomaly.kind == findings.NO_SERVICE
                 else [it for it in cluster.nodes if it in named]
             )
-            breach = stall(special, ballots, requests, waiting)
+            breach = stall(special, ballots, requests, waiting, reads="reads" in named)
         case Reads() if anomaly.operations and not anomaly.transactions:
             if old := _old_reads(special, anomaly, until):
                 return _diagnosis(old)
@@ -185,7 +189,7 @@ def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns
             if name.startswith(("on_", "sent_", "got_")):
                 handlers[name.removeprefix("on_").replace("_", "-")].append(getattr(group, name))
     for name in EVENTS:
-        handlers[name].append(getattr(cluster, name))
+        handlers[name.replace("_", "-")].append(getattr(cluster, name))
     error, count, most = record.uncertainty_ns, 0, MOST_LINES
     end_ns, is_found = until_ns + 2 * error + STEP_NS, False
     try:

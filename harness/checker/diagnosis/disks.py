@@ -7,6 +7,7 @@ from itertools import islice
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node, log_at_boot
 from harness.checker.diagnosis.file_mistakes import losses
+from harness.checker.diagnosis.files import VOTED
 from harness.checker.diagnosis.rule import Rules, span
 from harness.checker.explain.disk_faults import (
     before_start,
@@ -63,13 +64,19 @@ class Disks(Rules):
             for index in range(start, last + 1):
                 known = self.cluster.entries.get((index, term))
                 if known and known[0] and not sums.startswith(known[0], (index - first) * SUM):
-                    self.report(
-                        causes.LOGS_DIVERGE,
-                        t,
-                        "An entry changed between the leader's log and a follower's disk.",
-                        f"{node.name} wrote entry {index} of term {term} with another content than "
-                        f"{known[2]}. No restart was involved in this write.",
-                    )
+                    self._other_content(t, node, index, term, known[2])
+
+    def _other_content(self, t: int, node: Node, index: int, term: int, writer: str) -> None:
+        leader = self.cluster.leaders.get(term)
+        did = f"{node.name} wrote entry {index} of term {term} with another content than"
+        if leader is not None and leader.node == node.name:
+            mechanism = "A leader used an index of its log twice in one term."
+            before = "before" if writer == node.name else f"{writer} had got from it"
+            evidence = f"{did} {before}.{leader.transferred()}"
+        else:
+            mechanism = "An entry of a follower differs from the one that the leader has written."
+            evidence = f"{did} {writer}. No restart was involved in this write."
+        self.report(causes.LOGS_DIVERGE, t, mechanism, evidence)
 
     def on_snapshot(self, t: int, node: Node, line: Fields) -> None:
         """Checks the index and the term of a snapshot."""
@@ -131,6 +138,8 @@ class Disks(Rules):
             for mistake in islice(losses(node, power=power), 1):
                 hints.pop("power", None)
                 hints[mistake.mechanism] = " ".join(mistake)
+        if not hints.keys() - {"power"} and (unread := _unread(node, log, cause)):
+            hints = unread
         if unsynced is not None and unsynced <= log.last + 1 <= node.log.last:
             hints["found"] = (
                 "It had found these entries in its log after an earlier crash, and had used them "
@@ -233,3 +242,28 @@ class Disks(Rules):
                 f"started in term {term} with {now}, although {had}.{kept}",
             )
         ]
+
+
+def _unread(node: Node, log: DurableLog, cause: str) -> dict[str, str]:
+    """Hints for lost data that is still in a synced file."""
+    files, hints = node.files, {}
+    if cause == causes.NOT_ON_DISK:
+        held = [name for first, last, name in files.entries if first <= log.last + 1 <= last]
+        file = files.present.get(held[0]) if held else None
+        if file is None or file.passed:
+            return {}
+        name = held[0]
+        if files.recovery:
+            hints["recovery"] = (
+                f"While it started the time before, it had appended a record to "
+                f"{files.recovery[0]}, which may have made the entries invalid."
+            )
+    elif cause in (findings.VOTE_CHANGED, findings.TERM_WENT_BACK) and (it := files.synced(VOTED)):
+        name = it[0]
+    else:
+        return {}
+    unread = (
+        f"It had written this save to {name} and synced it, and the file is still there. So the "
+        "record is wrong, or the recovery does not use it."
+    )
+    return {"unread": unread, **hints}

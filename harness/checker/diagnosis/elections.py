@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import HALF, Rules, names
+from harness.checker.diagnosis.rule import WEAK, Rules, names
 from harness.core import causes, findings
 from harness.core.run import RunRecord
 
@@ -33,6 +33,8 @@ class Elections(Rules):
         """Leader → a newer term that a voter has sent to it, and this voter."""
         self._asked: set[tuple[str, int, str]] = set()
         """(node, term, candidate) for each candidate or leader that a node has heard of."""
+        self._transfers: set[tuple[int, str]] = set()
+        """(term, candidate) for each election that a leader had asked for."""
         self._voters: dict[int, tuple[str, ...]] = {}
         self._vote_is_from_disk: set[str] = set()
         """The nodes that have saved no term or vote since their start."""
@@ -52,6 +54,10 @@ class Elections(Rules):
             hints = {"running": "It had been running since that vote."}
             if node.name in self._vote_is_from_disk:
                 hints = {"restart": "It had restarted in between, with that vote on its disk."}
+            if node.kept_vote == node.name and node.role == "candidate":
+                hints["candidate"] = "It was still a candidate, so it also counted its own vote."
+            if (term, vote) in self._transfers:
+                hints["transfer"] = f"{vote} had asked for the vote because of a transfer."
             self.report(
                 findings.VOTE_CHANGED,
                 t,
@@ -81,6 +87,10 @@ class Elections(Rules):
             if end[0] < node.end[0]:
                 longer = "The candidate's log is not shorter, but its last term is older."
                 hints = {"longer": longer} if end[1] >= node.end[1] else {}
+            if (term, vote) in self._transfers:
+                hints["transfer"] = f"{vote} had asked for the vote because of a transfer."
+            if 0 < node.log.snapshot == node.log.last:
+                hints["snapshot"] = f"The whole log of {node.name} was in its snapshot."
             self.report(
                 causes.LOGS_DIVERGE,
                 t,
@@ -101,6 +111,8 @@ class Elections(Rules):
         """Notes a request for a vote."""
         if not line["pre"]:
             self._asked.add((node.name, line["term"], line["from"]))
+        if line["transfer"]:
+            self._transfers.add((line["term"], line["from"]))
 
     def sent_vote(self, t: int, node: Node, line: Fields) -> None:
         """Checks that a candidate describes its log correctly."""
@@ -256,7 +268,7 @@ def hints_of(more: dict[str, set[str]], valid: Collection[str], voters: int) -> 
         if 2 * (len(valid) + len(nodes)) > voters
     }
     return hints | (
-        {HALF: "That is exactly half of the voters."} if 2 * len(valid) == voters else {}
+        {WEAK + "half": "That is exactly half of the voters."} if 2 * len(valid) == voters else {}
     )
 
 

@@ -9,7 +9,7 @@ from pathlib import PurePath
 
 from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.file_mistakes import Mistake, losses, refusals
+from harness.checker.diagnosis.file_mistakes import UNUSUAL, Mistake, losses, refusals
 from harness.checker.diagnosis.rule import STEP_NS, Rules
 from harness.checker.explain.disk_faults import (
     before_start,
@@ -18,7 +18,9 @@ from harness.checker.explain.disk_faults import (
     ignored_sync,
     may_have_lost_power,
 )
+from harness.checker.explain.doubts import exits
 from harness.core.run import RunRecord
+from harness.core.traces import merged
 
 REPAIRS = (" torn ", " truncat", " repair", " unfinished ", " incomplete ")
 """Words in a log line with which servers report that they found an unfinished write."""
@@ -31,6 +33,8 @@ CALLERS = 3
 
 _TRACEBACK = re.compile(r"^((?:  File .*\n(?:    .*\n)*)+)(\w.*)$", re.MULTILINE)
 """The frames of a Python traceback, and its exception."""
+_STANDARD = re.compile(r"/lib/python3[.\d]*/(?!(?:site|dist)-packages)")
+"""The files of Python's standard library."""
 _FRAME = re.compile(r'^  File "(.+)", line \d+, in (\S+)\n(?:    (\S.*))?', re.MULTILINE)
 
 
@@ -48,7 +52,7 @@ class Exits(Rules):
         self._ids: dict[tuple[str, int], Fields] = {}
         """(node, id) → the first message with this id that the node has sent or received."""
         self._handling: defaultdict[str, list[Fields]] = defaultdict(list)
-        """Node → the messages of its last step, if it has done nothing since."""
+        """Node → the messages and requests of its last step, if it has done nothing since."""
 
     def on_boot(self, t: int, node: Node, line: Fields) -> None:
         """Notes a start after a crash that came while a snapshot was installed."""
@@ -97,10 +101,31 @@ class Exits(Rules):
             self._last[node.name] = t
             self._handling[node.name].append(line)
 
+    def on_operator(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a request of an operator."""
+        if line["result"] or t - self._last.get(node.name, t) > STEP_NS:
+            self.on_durable(t, node, line)
+        if not line["result"] and t <= self._until_ns:
+            self._last[node.name] = t
+            self._handling[node.name].append(line)
+
     def is_starting(self, node: Node) -> bool:
-        """Whether a fault had ended a server after its last line, so that it failed at a start."""
+        """Whether a server failed at a start, and not while it was running.
+
+        Some faults can restart a server at any time. But a start that fails would fail again.
+        """
         last, until = self._last.get(node.name, node.started), self._until_ns
-        return until - last > STEP_NS and bool(before_start(self.record, node.name, last, until))
+        if until - last <= STEP_NS or not before_start(self.record, node.name, last, until):
+            return False
+        record = self.record
+        lines = merged({node.name: record.traces[node.name]}, clocks=record.machine_clocks)
+        boots = (it.t - record.origin_ns for it in lines if it.e == "boot")
+        booted = next((it for it in boots if it > until), None)
+        return (
+            booted is None
+            or any(until < t < booted and name == node.name for t, name in exits(record))
+            or bool(destroyed_before(record, booted, node.name))
+        )
 
     def death(self, node: Node, quoted: str) -> str:
         """Sentences about a server that ended. ``quoted`` is what the finding quotes of its log."""
@@ -154,6 +179,11 @@ class Exits(Rules):
             ]
         if changes := listed([*node.files.recent]):
             parts.append(f"It was in the middle of a save, and had {changes}.")
+        rare = {
+            did for file in node.files.present.values() for it in file.writes for did in it.saved
+        }
+        if unusual := sorted(it for it in rare if it.startswith(tuple(UNUSUAL))):
+            parts.append(f"Its files contain the save in which it had {unusual[-1]}.")
         repair = "" if node.files.present else self._repair(node)
         parts += filter(None, (self._found.get(node.name), repair))
         return " ".join(parts)
@@ -176,10 +206,13 @@ def _exception(node: str, log: str, quoted: str) -> str:
     """Describes the Python exception that a finding quotes. Empty if the log has none."""
     for text, error in _TRACEBACK.findall(log):
         frames = _FRAME.findall(text)
+        frames = [it for it in frames if not _STANDARD.search(it[0])] or frames
         if frames and error.strip()[:QUOTED] in quoted:
             path, function, source = frames.pop()
             at = f", at “{source[:QUOTED]}”" if source else ""
-            callers = ", ".join(name for _, name, _ in frames[::-1][:CALLERS])
+            callers = ", ".join(
+                f"{name} ({PurePath(file).name})" for file, name, _ in frames[::-1][:CALLERS]
+            )
             return (
                 f"The server of {node} died with “{error[:QUOTED]}” in {function} "
                 f"({PurePath(path).name}){at}. " + f"Its callers were {callers}. " * bool(callers)
@@ -188,6 +221,8 @@ def _exception(node: str, log: str, quoted: str) -> str:
 
 
 def _message(line: Fields) -> str:
+    if line["e"] == "operator":
+        return f"the request “{line['request']} {line['about']}”".replace(" ”", "”")
     hidden = ("t", "node", "e", "from", "kind", "round", "sum", "content")
     fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in hidden)
     return f"“{line['kind']}” from {line['from']} ({fields})"

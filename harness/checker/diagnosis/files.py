@@ -17,6 +17,7 @@ DONE = {
     "remove": "removed",
 }
 RESET, REPLACED = "reset its log for the snapshot", "replaced the end of its log by"
+VOTED = "saved its term and vote"
 RECENT = 3
 """The number of a server's last changes that a cause lists."""
 
@@ -29,6 +30,7 @@ class Write:
         life: the number of the server's start.
         follows_cut: the file had just been cut.
         saved: what the server reported as saved, as clauses. Empty if a crash came first.
+        entries: the indexes of the entries in it.
     """
 
     start: int
@@ -36,6 +38,7 @@ class Write:
     life: int
     follows_cut: bool = False
     saved: list[str] = field(default_factory=list)
+    entries: range = range(0)
 
 
 @dataclass(slots=True)
@@ -68,6 +71,7 @@ class Files:
         recent: the last changes since the server last reported a save, as clauses.
         created: each name that a new file got → the other files that existed then.
         overwritten: the files that were created again although they had been appended to.
+        recovery: the files that the server appended to while it last started.
     """
 
     life: int = 0
@@ -77,6 +81,8 @@ class Files:
     recent: deque[str] = field(default_factory=lambda: deque(maxlen=RECENT))
     created: dict[str, tuple[str, ...]] = field(default_factory=dict)
     overwritten: list[str] = field(default_factory=list)
+    recovery: list[str] = field(default_factory=list)
+    _is_recovering: bool = False
     _just_removed: dict[str, File] = field(default_factory=dict)
     """The files whose removal may belong to a snapshot that is not in the trace yet."""
     _has_created: bool = False
@@ -101,6 +107,7 @@ class Files:
             case "append":
                 file.writes.append(Write(min(file.size, size), size, self.life, file.is_cut))
                 file.size, file.is_cut, self._appended = size, False, name
+                self.recovery += [name] * self._is_recovering
             case "sync":
                 file.size, file.synced, file.passed = size, size, ""
             case "truncate":
@@ -133,7 +140,9 @@ class Files:
 
     def replace_entries(self, first: int, last: int) -> None:
         """Notes that the last append has replaced the entries from ``first`` on."""
-        entries = self.entries
+        entries, file = self.entries, self.present.get(self._appended)
+        if file and file.writes and first <= last:
+            file.writes[-1].entries = range(first, last + 1)
         while entries and entries[-1][0] >= first:
             entries.pop()
         if entries:
@@ -153,8 +162,28 @@ class Files:
         self._just_removed.clear()
         self.entries = [it for it in self.entries if it[1] > index]
 
+    def recovered(self) -> None:
+        """Notes that the server runs, so that later changes are not part of its start."""
+        if self._is_recovering:
+            self._is_recovering = False
+            self.recent.clear()
+
+    def sizes(self) -> dict[int, int]:
+        """Index → the average size of the entries in the append that has this entry."""
+        writes = (it for file in self.present.values() for it in file.writes)
+        return {at: (it.end - it.start) // len(it.entries) for it in writes for at in it.entries}
+
+    def synced(self, what: str) -> tuple[str, Write] | None:
+        """The file and the append of the last save with this clause, if both are still on disk."""
+        for name, file in reversed(self.present.items()):
+            for write in reversed(file.writes):
+                if what in write.saved:
+                    return (name, write) if write.end <= file.synced else None
+        return None
+
     def started(self, snapshot: int, last: int) -> None:
         """Notes a start of the server, with the ends of its snapshot and of its log."""
         self.life += 1
+        self.recovery, self._is_recovering = [], True
         self.compacted(snapshot)
         self.replace_entries(last + 1, last)

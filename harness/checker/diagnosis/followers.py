@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from math import inf
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules, span
+from harness.checker.diagnosis.rule import STEP_NS, Rules, span
 from harness.core import causes
 from harness.core.run import RunRecord
 
@@ -28,6 +29,8 @@ class Heard:
         offered: the indexes of the entries in messages that fit the follower's log.
         last: the last append.
         fitted: whether the last append fitted the follower's log.
+        agreed: previous index of an append → the last entry up to it that the follower certainly
+            shared with the leader when the append came.
     """
 
     compared: int = 0
@@ -36,6 +39,7 @@ class Heard:
     offered: range = range(0)
     last: Fields | None = None
     fitted: bool = True
+    agreed: dict[int, int] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -44,12 +48,16 @@ class Follower:
 
     ``stale`` is an append of an earlier term, if no other entries have arrived since the last save.
     ``step`` has the messages that the node has received since it last sent or saved something.
+    ``compacted`` is the time of its last save if that had only a snapshot. ``piece`` is the index
+    of the last snapshot that it was sent.
     """
 
     terms: defaultdict[int, Heard] = field(default_factory=lambda: defaultdict(Heard))
     may_commit: int = 0
     unsaved: bool = False
     stale: Fields | None = None
+    compacted: float = -inf
+    piece: int = 0
     step: list[Fields] = field(default_factory=list)
 
 
@@ -84,6 +92,8 @@ class Followers(Rules):
             return
         heard, end = own.terms[line["term"]], prev + line["entries"]
         heard.last, heard.commit = line, max(heard.commit, line["commit"])
+        agreed = 0 if own.unsaved else self._agreed(node, line)
+        heard.agreed[prev] = min(agreed, heard.agreed.get(prev, agreed))
         heard.fitted = (
             prev <= max(heard.compared, node.commit)
             or node.log.term(prev) == line["prev_term"]
@@ -96,6 +106,14 @@ class Followers(Rules):
                 heard.offered = range(first, max(heard.offered.stop, end + 1))
                 own.unsaved, own.stale = True, None
         own.may_commit = max(own.may_commit, min(heard.compared, heard.commit))
+
+    def _agreed(self, node: Node, line: Fields) -> int:
+        """The last entry up to the previous one of an append that is on both disks, or 0."""
+        prev, leader = line["prev"], self.cluster.leaders.get(line["term"])
+        if node.log.term(prev) == line["prev_term"]:
+            return int(prev)
+        indexes = range(min(prev - 1, node.log.last), node.log.snapshot, -1) if leader else ()
+        return next((it for it in indexes if leader and leader.term_at(it) == node.log.term(it)), 0)
 
     def _may_be_unsaved(self, node: Node, index: int, term: int) -> bool:
         """Whether a node may have an entry in memory that is not on its disk yet."""
@@ -110,12 +128,17 @@ class Followers(Rules):
     def got_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes that a follower may have all entries of a snapshot."""
         index, term = line["index"], line["last_term"]
+        self._of[node.name].piece = index
         has = node.log.term(index) == term or self._may_be_unsaved(node, index, term)
         if line["term"] >= node.term and (line["done"] or has or index <= node.commit):
             own = self._of[node.name]
             heard = own.terms[line["term"]]
             heard.compared = max(heard.compared, index)
             own.may_commit, own.stale = max(own.may_commit, index), None
+
+    def on_snapshot(self, t: int, node: Node, _line: Fields) -> None:
+        """Notes a save."""
+        self._of[node.name].compacted = t
 
     def on_commit(self, t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a follower."""
@@ -231,13 +254,19 @@ class Followers(Rules):
             self.report(causes.LOGS_DIVERGE, t, mechanism, evidence)
         elif ours is None:
             mechanism = "A follower confirmed entries that it had not stored and synced."
-            self.report(causes.NOT_ON_DISK, t, mechanism, f"{did}, but {has}.")
+            hints = {}
+            if t - own.compacted < STEP_NS:
+                hints["snapshot"] = "The save that it had just finished had only a snapshot."
+            elif index == own.piece:
+                hints["piece"] = "That is the end of a snapshot that it had not saved yet."
+            self.report(causes.NOT_ON_DISK, t, mechanism, f"{did}, but {has}.", hints)
         else:
             self.report(causes.LOGS_DIVERGE, t, KEPT, f"{did}, but {has}.")
 
     def sent_append_no(self, t: int, node: Node, line: Fields) -> None:
-        """Checks that a follower still has what it has confirmed."""
-        confirmed = self._of[node.name].terms[line["term"]].confirmed
+        """Checks that a follower still has what it has confirmed or saved."""
+        heard = self._of[node.name].terms[line["term"]]
+        confirmed, agreed = heard.confirmed, heard.agreed.get(line["prev"], 0)
         if max(node.commit, node.log.snapshot) < line["prev"] <= confirmed:
             self.report(
                 causes.LOGS_DIVERGE,
@@ -246,12 +275,45 @@ class Followers(Rules):
                 f"{node.name} rejected an append after entry {line['prev']}, although it had "
                 f"confirmed entry {confirmed} in the same term and had not restarted.",
             )
+        elif line["index"] < agreed and node.commit <= line["index"] and agreed > node.log.snapshot:
+            # Some followers point to the end of an earlier term, so that the leader skips more.
+            if agreed == line["prev"] or line["index"] == node.commit:
+                self._forgot(t, node, line, agreed, is_first=not heard.confirmed)
+        elif 0 < agreed == line["prev"] >= node.commit:
+            where = (
+                "the last entry of its snapshot" if agreed == node.log.snapshot else "this entry"
+            )
+            got = " It had got this snapshot from a leader." * (agreed == node.installed)
+            self.report(
+                causes.STUCK_FOLLOWER,
+                t,
+                "A follower rejected an append that fits its log.",
+                f"{node.name} rejected an append after entry {agreed}, although {where} has the "
+                f"term that the leader named.{got}",
+            )
+
+    def _forgot(self, t: int, node: Node, line: Fields, agreed: int, *, is_first: bool) -> None:
+        hints = {}
+        if line["index"] == node.commit:
+            hints["commit"] = "That is its commit index, so it had dropped all later entries."
+        if is_first:
+            hints["first"] = f"It had only just heard of the leader of term {line['term']}."
+        self.report(
+            causes.LOGS_DIVERGE,
+            t,
+            "A follower no longer counts entries as part of its log, although they are on its disk "
+            "and agree with the leader's.",
+            f"{node.name} shared the entries up to {agreed} with its leader, but rejected an "
+            f"append and pointed to entry {line['index']}.",
+            hints,
+        )
 
     def on_durable(self, t: int, node: Node, line: Fields) -> None:
         """Checks the entries that a node writes, and those that it removes."""
         own, first, runs = self._of[node.name], line["from"], line["log"]
         last = runs[-1][1] if runs else first - 1
         stale, own.stale, own.unsaved = own.stale, None, False
+        own.compacted = -inf
         writer = self.cluster.leaders.get(runs[-1][2]) if runs else None
         if (
             stale

@@ -1,10 +1,11 @@
-"""The rule that the messages of a leader describe its own term and log."""
+"""Rules for the log of a leader, and for what its messages say about it."""
 
 from __future__ import annotations
 
-from harness.checker.diagnosis.cluster import Fields, Leader, Node
-from harness.checker.diagnosis.rule import Rules
+from harness.checker.diagnosis.cluster import Cluster, Fields, Leader, Node
+from harness.checker.diagnosis.rule import Rules, span
 from harness.core import causes
+from harness.core.run import RunRecord
 
 
 class Leaders(Rules):
@@ -12,6 +13,11 @@ class Leaders(Rules):
 
     It may step down before the messages of the same step are written.
     """
+
+    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
+        super().__init__(cluster, record)
+        self._rounds: dict[int, int] = {}
+        """Term → the round of its leader's last append."""
 
     def _leader(self, t: int, node: Node, line: Fields) -> Leader | None:
         """The leadership to which a message belongs. Reports the message if there is none."""
@@ -34,6 +40,7 @@ class Leaders(Rules):
         leader = self._leader(t, node, line)
         if leader is None or node.role != "leader":
             return
+        self._rounds[leader.term] = line["round"]
         own = leader.term_at(line["prev"])
         if own not in (None, line["prev_term"]):
             self.report(
@@ -52,10 +59,48 @@ class Leaders(Rules):
                 f"{node.commit}.",
             )
 
+    def got_append_ok(self, t: int, node: Node, line: Fields) -> None:
+        """Checks that a follower answers a broadcast that has taken place."""
+        leader, sent = self.cluster.leadership(node), self._rounds.get(line["term"])
+        if leader and leader.term == line["term"] and sent is not None and line["round"] > sent:
+            after = f"{line['from']} had been sent a snapshot, whose pieces also carry a round."
+            self.report(
+                causes.OLD_LEADER,
+                t,
+                "A follower answered a round of heartbeats that its leader had not sent yet, so "
+                "it confirms later reads in advance.",
+                f"{line['from']} answered round {line['round']}, but {node.name} had only reached "
+                f"round {sent}.",
+                {"snapshot": after} if line["from"] in leader.snapshots else {},
+            )
+
+    def on_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Checks that a leader only appends to its log."""
+        leader = self.cluster.leadership(node)
+        if leader and line["log"] and line["from"] <= node.log.last:
+            self.report(
+                causes.LOGS_DIVERGE,
+                t,
+                "A leader removed entries from its own log, and used their indexes again.",
+                f"{node.name} led term {node.term}, and overwrote its "
+                f"{span(line['from'], node.log.last)}. Its commit index was {node.commit}.",
+                {"transfer": leader.transferred().strip()} if leader.transfers else {},
+            )
+
     def sent_snapshot(self, t: int, node: Node, line: Fields) -> None:
-        """Checks the term of a snapshot's last entry."""
-        term = self.cluster.committed_term(line["index"])
-        if self._leader(t, node, line) and term not in (None, line["last_term"]):
+        """Checks the last entry of a snapshot."""
+        leader, term = self._leader(t, node, line), self.cluster.committed_term(line["index"])
+        if leader and line["index"] < leader.log.snapshot:
+            own = "It had got that one from another leader, and not taken it itself."
+            self.report(
+                causes.BAD_SNAPSHOT,
+                t,
+                "A leader sends an outdated snapshot instead of its newest one.",
+                f"{node.name} sent a snapshot up to entry {line['index']}, but at its election it "
+                f"had one up to entry {leader.log.snapshot}.",
+                {"installed": own} if node.installed == leader.log.snapshot else {},
+            )
+        elif leader and term not in (None, line["last_term"]):
             self.report(
                 causes.BAD_SNAPSHOT,
                 t,

@@ -18,8 +18,11 @@ class Members(Rules):
         super().__init__(cluster, record)
         self._changes: dict[str, tuple[int, Config, Config]] = {}
         """Leader → when it appended a configuration, the one before, and the new one."""
-        self._installed: dict[str, int] = {}
-        """Node → the index of the last snapshot that it has received since its start."""
+        self._loaded: dict[str, tuple[int, str, Config | None]] = {}
+        """Node → the index of the last snapshot that it has loaded, how it did, and the
+        configuration that it had before."""
+        self._before: dict[str, Config | None] = {}
+        """Node → its configuration when the last piece of a snapshot arrived."""
         self._wrong: set[str] = set()
         """The nodes whose wrong configuration is reported."""
 
@@ -32,7 +35,7 @@ class Members(Rules):
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a leader's change when its entry is saved."""
         if not line["log"] and line["from"] == node.log.snapshot + 1:
-            self._installed[node.name] = node.log.snapshot
+            self._install(node, node.log.snapshot)
         change, leader = self._changes.pop(node.name, None), self.cluster.leaders.get(node.term)
         if change is None or leader is None or leader.node != node.name:
             return
@@ -58,11 +61,21 @@ class Members(Rules):
     def on_boot(self, t: int, node: Node, line: Fields) -> None:
         """Checks the configuration that a server has read from its disk."""
         self._changes.pop(node.name, None)
-        self._installed.pop(node.name, None)
+        index = line["snapshot"][0]
+        self._loaded[node.name] = index, f"restarted from its snapshot up to entry {index}", None
         if "config" in line and node.name not in self._wrong:
             log = log_at_boot(line)
             used = line["config"][0], tuple(line["config"][1])
             self._compare(t, node, used, log, log.last, restarted=True)
+
+    def got_snapshot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes the configuration that a snapshot has to replace."""
+        self._before[node.name] = node.configs[-1] if node.configs else None
+
+    def _install(self, node: Node, index: int) -> None:
+        if self._loaded.get(node.name, (0,))[0] < index:
+            how = f"installed the snapshot up to entry {index}"
+            self._loaded[node.name] = index, how, self._before.get(node.name)
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Checks the configuration of a new leader, whose whole log is on disk."""
@@ -74,7 +87,7 @@ class Members(Rules):
         index = line["index"]
         if node.configs and node.configs[-1][0] <= index <= self.cluster.top:
             if index > node.commit:
-                self._installed[node.name] = index
+                self._install(node, index)
             self._compare(t, node, node.configs[-1], None, index)
 
     def _expected(self, log: DurableLog | None, last: int) -> Config | None:
@@ -110,22 +123,21 @@ class Members(Rules):
             return  # The trace of its leader does not show this configuration.
         self._wrong.add(node.name)
         replaced = known and all(index != used[0] for index, _ in self.cluster.committed_configs)
-        snapshot = (log or node.log).snapshot
-        installed = self._installed.get(node.name, 0)
-        if restarted and used[0] > snapshot > 0 and log and used[0] > log.last:
-            mechanism = "A snapshot contained a configuration from after its last entry."
-        elif restarted:
-            where = "its snapshot" if expected[0] <= snapshot else "its log"
-            mechanism = f"After a restart, a node did not use the last configuration in {where}."
-        elif installed >= expected[0]:
-            mechanism = "After a node had installed a snapshot, it had the wrong configuration."
-        elif replaced and used[0] > expected[0]:
+        loaded, how, before = self._loaded.get(node.name, (0, "", None))
+        since = ""
+        if expected[0] <= loaded and (used[0] <= loaded or used[0] > (log or node.log).last):
+            mechanism, since = _of_snapshot(used, expected, loaded, before), f" It had {how}."
+        elif replaced and used[0] > expected[0] and not restarted:
             mechanism = "A node kept using a configuration whose entry was removed from its log."
+            if expected[0] <= loaded:
+                mechanism = "A node used a configuration whose entry is not in its log."
+                since = f" It had {how}."
+        elif used[0] == expected[0]:
+            mechanism = "A node read other voters from an entry than its leader had written."
+        elif restarted:
+            mechanism = "After a restart, a node did not use the last configuration in its log."
         else:
             mechanism = "A node did not use the last configuration in its log."
-        since = f" It had installed the snapshot up to entry {installed}." * (
-            installed >= expected[0]
-        )
         self.report(
             findings.DIFFERENT_VOTERS_AT_ONE_INDEX,
             t,
@@ -134,6 +146,21 @@ class Members(Rules):
             f"{_words(expected)}.{since}",
             unless=lambda: self._expected(log, last) != expected,
         )
+
+
+def _of_snapshot(used: Config, expected: Config, index: int, before: Config | None) -> str:
+    """The mechanism for a wrong configuration after a snapshot up to ``index`` was loaded.
+
+    ``before`` is the configuration that the node had until then.
+    """
+    if used == before or not used[0]:
+        return "A node did not get the configuration of a snapshot that it had loaded."
+    if used[0] > index:
+        return "A snapshot contained a configuration from after its last entry."
+    if used[0] == expected[0]:
+        return "The voters of a configuration changed when it was stored in a snapshot or loaded."
+    at_end = ", which is in its very last entry" * (expected[0] == index)
+    return f"A snapshot contained an outdated configuration instead of the last one{at_end}."
 
 
 def _words(config: Config) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
+from harness.checker.diagnosis.log_order import LogOrder
 from harness.checker.diagnosis.requests import Requests
 from harness.checker.diagnosis.rule import STEP_NS, Breach, names
 from harness.checker.diagnosis.states import States
@@ -20,6 +21,9 @@ TWICE = (
 """Findings that occur when a request takes effect twice."""
 
 AGAIN = "The state machine did not recognise a repeated request of a session, and applied it again."
+WRONG_STATE = (
+    "The log was replicated correctly, but the state machine or a cache gave a wrong result."
+)
 
 
 class Outcomes:
@@ -40,12 +44,17 @@ class Outcomes:
         own = (it for it in self._writes if anomaly.key in (None, it.call.key))
         self._changes = sorted(own, key=lambda it: (it.index not in named, -it.start))
         """The writes to the anomaly's key. Those that it names come first, then the latest ones."""
+        key = self._culprit.call.key if anomaly.key is None and self._culprit else anomaly.key
+        on_key = [it for it in self._record.history.operations if it.call.key == key]
+        self._order = LogOrder(
+            self._record, self._cluster, [it for it in on_key if it.start <= until_ns]
+        )
 
     def explain(self) -> Breach | None:
         """The cause, if one is evident."""
         rules = (
             *(self._shared, self._refused, self._twice),
-            *(self._uncommitted, self._changed_again, self._computed),
+            *(self._uncommitted, self._changed_again, self._out_of_order, self._computed),
         )
         return next((breach for rule in rules for breach in rule()), None)
 
@@ -144,7 +153,7 @@ class Outcomes:
             changed = self._states.changed_by(second)
             if changed is None:
                 changed = self._anomaly.kind in TWICE or write.position == second
-                changed = changed or self._was_read(write, first, second)
+                changed = changed or self._was_read(write, first, second) or self._explains(write)
             # Without a session, the second entry can fail just because the first one took effect.
             fails = write.error == MISMATCH and write.position == second
             if changed or (fails and not self._requests.has_sessions):
@@ -156,6 +165,10 @@ class Outcomes:
                 yield Breach(
                     causes.APPLIED_TWICE, self._cluster.commits[second].t, mechanism, evidence
                 )
+
+    def _explains(self, write: Operation) -> bool:
+        """Whether the results are wrong, but right if a write took effect twice."""
+        return self._order.is_legal() is False and self._order.is_legal([write]) is True
 
     def _was_read(self, write: Operation, first: int, second: int) -> bool:
         """Whether the wrong read returned a value that was replaced between its two entries."""
@@ -243,6 +256,59 @@ class Outcomes:
                         f"“{writes[0].words()}”, which is entry {writes[0].position}.",
                     )
 
+    def _out_of_order(self) -> Iterator[Breach]:
+        """A result contradicts the entries before it, whichever doubtful writes took effect."""
+        requests = self._requests
+        again = [it for it in self._repeated() if self._states.changed_by(it[3]) is not False]
+        possible = [it[0] for it in again]
+        if any(
+            answers[-1][2]["definite"] and not answers[-1][2]["index"] and it in requests.indexes
+            for it, answers in requests.answers.items()
+        ) or (self._culprit and self._has_stray_entry(self._culprit)):
+            possible += [it for it in self._changes if it.outcome is not Outcome.INFO]
+        wrong = self._order.first_wrong(possible)
+        if wrong is None:
+            return
+        position, f = wrong.position or 0, wrong.call.f
+        earlier = [it for it in self._changes if it.outcome is Outcome.OK and it is not wrong]
+        last = max(
+            (
+                it
+                for it in earlier
+                if it.call.key == wrong.call.key and (it.position or 0) <= position
+            ),
+            key=lambda it: it.position or 0,
+            default=None,
+        )
+        before = (
+            f" The last change was “{last.words()[:60]}”, entry {last.position}." if last else ""
+        )
+        did = f"{wrong.node} answered “{wrong.words()[:60]}”" + f" ({wrong.error})" * bool(
+            wrong.error
+        )
+        mechanism = (
+            f"The log was replicated correctly, but the state machine gave “{f}” a wrong result."
+        )
+        evidence = f"{did}. As entry {position}, it cannot have this result.{before}"
+        copies = [it[3] for it in self._repeated() if it[0] is wrong and it[2] == position]
+        leader = self._cluster.leaders.get(self._cluster.committed_term(position) or 0)
+        if f in READS:
+            mechanism = WRONG_STATE
+            evidence = f"{did} from its state after entry {position}.{before}"
+        elif (
+            copies and requests.has_sessions and self._cluster.commits[copies[0]].t <= end_of(wrong)
+        ):
+            mechanism = "A repeated request did not get the result of its first entry."
+            evidence = (
+                f"{did}. The request is entry {position}, where it cannot have this result, and "
+                f"was sent again as entry {copies[0]}."
+            )
+        elif leader and leader.node != wrong.node:
+            evidence += (
+                f" The result came from {leader.node}, and may also have changed on its way."
+            )
+        yield Breach(causes.WRONG_RESULT, end_of(wrong), mechanism, evidence)
+
     def _computed(self) -> Iterator[Breach]:
         """All writes to the key are in the log once, and the node had applied them."""
         culprit = self._culprit
@@ -252,13 +318,13 @@ class Outcomes:
         before = [it for it in writes if (it.position or 0) <= (culprit.position or 0)]
         unknown = any(it.outcome is Outcome.INFO for it in self._changes)
         again = any(self._states.changed_by(it[3]) is not False for it in self._repeated())
-        if before and not (unknown or again or self._has_stray_entry(culprit)):
+        doubts = unknown or again or self._has_stray_entry(culprit)
+        if before and not doubts and self._order.is_legal() is None:
             last = max(before, key=lambda it: it.position or 0)
             yield Breach(
                 causes.WRONG_RESULT,
                 end_of(culprit),
-                "The log was replicated correctly, but the state machine or a cache gave a "
-                "wrong result.",
+                WRONG_STATE,
                 f"{culprit.node} answered “{culprit.words()[:60]}” from its state after entry "
                 f"{culprit.position}. It had applied “{last.words()}” as entry {last.position}, "
                 "and the states of all nodes agree.",

@@ -37,6 +37,7 @@ class Period(Rules):
         saves: node → the time of its last save, and what it saved.
         gave_up: the terms whose leader stepped down although it knew no newer term.
         unanswered: (leader, follower) → the number of messages since the follower's last answer.
+        results: node → its answers to operators.
     """
 
     def __init__(self, cluster: Cluster, record: RunRecord, since_ns: int) -> None:
@@ -47,6 +48,7 @@ class Period(Rules):
         self.saves: dict[str, tuple[int, str]] = {}
         self.gave_up: set[int] = set()
         self.unanswered: Counter[tuple[str, str]] = Counter()
+        self.results: defaultdict[str, list[Fields]] = defaultdict(list)
         self._lines: defaultdict[tuple[str, str, str], list[Fields]] = defaultdict(list)
         """(node, ``to`` or ``from``, kind) → the messages."""
         self._last: dict[tuple[str, str, str], Fields] = {}
@@ -61,6 +63,11 @@ class Period(Rules):
                 nodes = self.cluster.nodes.values()
                 self.before = {it.name: Indexes(it.log.last, it.commit, it.applied) for it in nodes}
             self._lines[node.name, "to" if "to" in line else "from", line["kind"]].append(line)
+
+    def on_operator(self, t: int, node: Node, line: Fields) -> None:
+        """Notes the result of an operator's request."""
+        if t >= self.since_ns and line["result"]:
+            self.results[node.name].append(line)
 
     def got_append(self, t: int, node: Node, _line: Fields) -> None:
         """Notes that a node has heard a leader."""

@@ -96,10 +96,14 @@ class Requests(Rules):
                 f"The write had been appended at this index in term {replaced[0]}, and an entry of "
                 f"term {self.cluster.committed_term(index)} had replaced it."
             )
-        elif not hints and any(it > index for it in self.indexes.get(content, ())):
-            hints["skipped"] = (
-                f"The write itself is the later entry {self.indexes[content][-1]}, so it was "
-                "probably taken for a repetition of the other request."
+        elif not hints and (entries := self.indexes.get(content)):
+            near = min(entries, key=lambda it: abs(it - index))
+            hints["later" if near > index else "earlier"] = (
+                f"The write itself is the later entry {near}, so it may have been taken for a "
+                "repetition of the other request."
+                if near > index
+                else f"The write itself is the earlier entry {near}, so the leader has tied the "
+                "waiting request to the wrong index."
             )
         self.report(
             causes.WRONG_ANSWER,

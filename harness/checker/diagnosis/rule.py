@@ -19,8 +19,8 @@ MOST = 30
 STEP_NS = SECOND // 100
 """The lines of one step of a node are at most this far apart."""
 
-HALF = "half"
-"""The name of a hint that is shown only if no other hint fits."""
+WEAK = "weak: "
+"""A hint whose name begins with this is shown only if no other hint fits."""
 
 AGREEMENT = 0.8
 """A hint is shown only if it fits this share of all breaches of its rule."""
@@ -58,7 +58,7 @@ def words(breaches: Sequence[Breach]) -> str:
     """Describes one of the breaches of a rule: the first with the hints that most of them have."""
     counts = Counter(name for it in breaches for name in it.hints)
     usual = [name for name, count in counts.items() if count >= AGREEMENT * len(breaches)]
-    usual = [name for name in usual if name != HALF] or usual
+    usual = [name for name in usual if not name.startswith(WEAK)] or usual
     first = max(breaches, key=lambda it: sum(name in it.hints for name in usual))
     hints = [first.hints[name] for name in usual if name in first.hints]
     return " ".join((first.mechanism, f"{_when(first.t)}, {first.evidence}", *hints))

@@ -32,7 +32,9 @@ def deaf_leaders(period: Period) -> Iterator[Why]:
                 "the other nodes from electing another one.",
                 f"{node.name} still led term {node.term}, and its heartbeats reached "
                 f"{names(held)}. But it got answers from {'only ' * bool(answered)}"
-                f"{names(answered)}." + f" {names(without)} had no vote." * bool(without),
+                f"{names(answered)}."
+                + f" {names(without)} had no vote." * bool(without)
+                + leader.transferred(),
             )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from statistics import median
 
 from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.period import ANSWERS, SEVERAL, Period
@@ -13,6 +14,9 @@ AFTER_SAVE = (*ANSWERS, "vote", "vote-ok", "vote-no")
 """The kinds of messages that a node may send only when its last save is durable."""
 
 KINDS = (*AFTER_SAVE, "append", "snapshot", "read", "read-ok", "forward", "forward-ok")
+
+LARGE = 2
+"""An entry is large if it has this many times the usual size."""
 
 BEHIND = "A follower never catches up, because"
 
@@ -77,6 +81,10 @@ def behind(period: Period, leader: Node, node: Node) -> Iterator[Why]:
         if node.emptied is not None and not node.log.last:
             mechanism = "the leader ignores its answers since it has returned on an empty disk"
             how += " The leader may still have its old identity or progress."
+        if node.name in period.cluster.leaders[leader.term].snapshots and "snapshot" not in (
+            mechanism + how
+        ):
+            how += f" Earlier in this term, {leader.name} had sent it a snapshot."
         yield Why(
             STUCK_FOLLOWER,
             f"{BEHIND} {mechanism}.",
@@ -192,7 +200,21 @@ def _without_entries(period: Period, leader: Node, node: Node) -> tuple[str, str
         how += f" It had installed the snapshot up to entry {piece['index']} just before."
     elif node.log.last < leader.log.snapshot:
         how += f" The snapshot of {leader.name} covers the next entry that it needs."
+    else:
+        how += _large(leader, node.log.last + 1)
     return "the leader sends it no entries", how
+
+
+def _large(leader: Node, index: int) -> str:
+    """A sentence about an entry whose save was unusually large. May be empty."""
+    sizes = leader.files.sizes()
+    usual = median(sizes.values()) if sizes else 0
+    if sizes.get(index, 0) <= LARGE * usual:
+        return ""
+    return (
+        f" The next entry that it needs seems to be unusually large: {sizes[index]:,} bytes on "
+        f"the leader's disk, where {usual:,.0f} are usual."
+    )
 
 
 def _endless_snapshot(period: Period, node: Node) -> tuple[str, str]:

@@ -10,6 +10,8 @@ from harness.checker.diagnosis.requests import Requests
 from harness.checker.diagnosis.rule import Why, names
 from harness.core.causes import NO_COMMIT, STUCK_FOLLOWER
 
+CHANGES = ("learner", "promote", "remove")
+
 
 def uncommitted(period: Period, leader: Node) -> Iterator[Why]:
     """A leader does not commit, or a node does not apply."""
@@ -87,17 +89,64 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Why]
 
 
 def _transfer(period: Period, leader: Node) -> str:
-    began = period.cluster.leaders[leader.term].t
     asked = period.last_sent(leader, "transfer")
+    targets = period.cluster.leaders[leader.term].transfers
     if asked and asked["term"] == leader.term:
-        return f" Its transfer of the leadership to {asked['to'][0]} had failed, but never ended."
-    for fault in reversed(period.record.faults):
-        if (
-            fault.kind == "transfer"
-            and began <= (fault.began_ns or fault.asked_ns) <= period.since_ns
-        ):
-            return f" It had been asked to transfer its leadership ({fault.id}), which did not end."
-    return ""
+        targets = asked["to"]
+    if not targets:
+        return ""
+    return f" Its transfer of the leadership to {targets[-1]} had failed, but never ended."
+
+
+def refused_changes(period: Period, leader: Node) -> Iterator[Why]:
+    """A leader serves, but refuses a change of the members again and again."""
+    results = [it for it in period.results[leader.name] if it["request"] in CHANGES]
+    if len(results) < SEVERAL or any(it["result"] == "ok" for it in results):
+        return
+    about, last = results[-1]["about"], period.before[leader.name].last
+    answers = period.got(leader, "append-ok")
+    if leader.commit >= last and any(it["from"] == about and it["index"] >= last for it in answers):
+        led = period.cluster.leaders[leader.term]
+        earlier = f" Earlier in this term, it had sent {about} a snapshot."
+        yield Why(
+            NO_COMMIT,
+            "A leader refuses a change of the members although nothing prevents it, so its record "
+            "of a follower or of an earlier request is wrong.",
+            f"{leader.name} began to refuse {len(results)} requests to {results[-1]['request']} "
+            f"{about} ({results[-1]['result']}). But its whole log was committed, and {about} had "
+            f"confirmed it.{earlier if about in led.snapshots else led.transferred()}",
+        )
+
+
+def unserved_reads(period: Period, leader: Node, node: Node) -> Iterator[Why]:
+    """Why a node that has the leader's entries serves no reads."""
+    if period.cluster.leaders[leader.term].log.last >= leader.log.last:
+        yield Why(
+            NO_COMMIT,
+            "A new leader appends no entry of its own term, so reads wait until a client writes.",
+            f"{leader.name} led term {leader.term}, but its log still ended with entry "
+            f"{leader.log.last} of term {leader.end[0]}.",
+        )
+    if node is leader or len(period.got(node, "append", sender=leader)) < SEVERAL:
+        return
+    asked, given = period.sent(node, "read"), period.got(node, "read-ok")
+    if not asked:
+        mechanism = "A follower does not ask its leader for a read index."
+        last = period.last_sent(node, "read")
+        when = f"It had last asked at {period.when(last)}." if last else "It had never asked."
+        yield Why(STUCK_FOLLOWER, mechanism, f"{node.name} followed {leader.name}. {when}")
+    if len(given) < SEVERAL:
+        return
+    got = f"{node.name} began to get {len(given)} read indexes from {leader.name}"
+    if {it["id"] for it in asked}.isdisjoint(it["id"] for it in given):
+        mechanism = "The answers to requests for a read index do not have the ids of the requests."
+        yield Why(STUCK_FOLLOWER, mechanism, f"{got}, but none for its current requests.")
+    elif (lowest := min(it["index"] for it in given)) > leader.commit:
+        mechanism = "A leader gives a read index that is beyond its commit index."
+        yield Why(NO_COMMIT, mechanism, f"{got}: at least {lowest}, instead of {leader.commit}.")
+    elif lowest <= node.applied:
+        mechanism = "A follower does not serve reads although it has applied their read index."
+        yield Why(STUCK_FOLLOWER, mechanism, f"{got}, and applied entry {node.applied}.")
 
 
 def at_follower(period: Period, leader: Node, node: Node) -> Iterator[Why]:

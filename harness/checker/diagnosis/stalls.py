@@ -14,15 +14,18 @@ from harness.checker.diagnosis.rule import Breach, Why
 
 
 def stall(
-    period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str]
+    period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str], *, reads: bool
 ) -> Breach | None:
-    """The step that fails again and again. ``waiting`` are single nodes that did not serve."""
-    why = next(_reasons(period, ballots, requests, waiting), None)
+    """The step that fails again and again.
+
+    ``waiting`` are single nodes that did not serve. ``reads`` is whether they served no reads.
+    """
+    why = next(_reasons(period, ballots, requests, waiting, reads=reads), None)
     return why and Breach(why.cause, period.since_ns, why.mechanism, why.evidence)
 
 
 def _reasons(
-    period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str]
+    period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str], *, reads: bool
 ) -> Iterator[Why]:
     """The reasons in the order of a request's needs: a leader, followers, commits and answers."""
     if not period.cluster.has_messages:
@@ -48,3 +51,6 @@ def _reasons(
         for node in (it for it in others if it.name in waiting):
             yield from followers.uninformed(period, leader, node)
             yield from clients.at_follower(period, leader, node)
+        for name in waiting if reads else ():
+            yield from clients.unserved_reads(period, leader, period.cluster.nodes[name])
+        yield from clients.refused_changes(period, leader)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
 from harness.checker.diagnosis.rule import Rules, span
+from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
 from harness.core.run import RunRecord
 
@@ -113,8 +114,19 @@ class States(Rules):
         elif not self._diverged:  # Later differences may be consequences.
             self._diverged = index
             mechanism, evidence = self._difference(index, state, first)
+            if damage := self._damage(t, node, state):
+                mechanism = "A server loaded a damaged snapshot file without noticing the damage."
+                evidence += damage
             self.report(CAUSE, t, mechanism, evidence, self._hints)
             self._compare_parts(index)
+
+    def _damage(self, t: int, node: Node, state: State) -> str:
+        """A sentence about damage to a file that a node had created whole. May be empty."""
+        whole = [name for name, it in node.files.present.items() if not it.writes]
+        for where, fault in accepted_damage(self.record, node.name, t).items():
+            if state.how.startswith("restarted") and any(it in where for it in whole):
+                return f" Fault {fault} had damaged the file: {where}."
+        return ""
 
     def changed_by(self, index: int) -> bool | None:
         """Whether an entry changed the state. None if the traces do not show it."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.checker.checks.results import listed
 from harness.core.faults import FaultRecord
 from harness.core.run import RunRecord
+from harness.core.values import thaw
 
 DESTROYED = {
     **dict.fromkeys(("wipe", "replace"), "emptied"),
@@ -43,6 +44,16 @@ def _begun(record: RunRecord, until_ns: int) -> list[FaultRecord]:
 
 ACTING_NS = 30_000_000
 """A restarted server may write its first line this long before the fault counts as begun."""
+
+
+def accepted_damage(record: RunRecord, node: str, at_ns: int) -> dict[str, str]:
+    """The place of each damage with which a server ran before a time → the fault's id."""
+    found = {}
+    for fault in _begun(record, at_ns):
+        where = thaw(fault.resolved.get("where"))
+        if destroys(fault) == "damaged" and node in _affected(fault) and isinstance(where, dict):
+            found[str(where.get(node))] = fault.id
+    return found
 
 
 def cut_short(record: RunRecord, node: str, at_ns: int) -> bool:

@@ -15,7 +15,7 @@ def doubts(record: RunRecord, at_ns: int) -> tuple[str, ...]:
 
     A server that dies leaves no line in its trace, and destroyed data can break any rule of Raft.
     """
-    died = [it for it in _exits(record) if it[0] < at_ns - record.uncertainty_ns]
+    died = [it for it in exits(record) if it[0] < at_ns - record.uncertainty_ns]
     death = (
         f"the server of {died[0][1]} had died, {show_ms(max(0, died[0][0]))} into the run"
         if died
@@ -25,11 +25,11 @@ def doubts(record: RunRecord, at_ns: int) -> tuple[str, ...]:
     return (f"This cause is not certain, because earlier {because}.",) if because else ()
 
 
-def _exits(record: RunRecord) -> list[tuple[int, str]]:
+def exits(record: RunRecord) -> list[tuple[int, str]]:
     """The time and the node of each exit for which no fault gave a reason, in order."""
     lists = [thaw(it.figures.get("exits")) for it in record.results if it.checker == CRASHES]
-    exits = (it for some in lists if isinstance(some, list) for it in some)
-    return sorted((it["at_ns"], it["node"]) for it in exits if it["kind"] != "expected")
+    found = (it for some in lists if isinstance(some, list) for it in some)
+    return sorted((it["at_ns"], it["node"]) for it in found if it["kind"] != "expected")
 
 
 def first_crash(record: RunRecord, until_ns: int) -> Anomaly | None:
