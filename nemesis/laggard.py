@@ -6,16 +6,17 @@ snapshot or election frees the follower. With a bare majority, none of that happ
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 
-from harness.core.cluster import HasDisks, StallsDisks
+from harness.core.cluster import HasDisks, Link, StallsDisks
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import (
     FaultContext,
     HasCompaction,
+    HasTransfer,
     NodeStatus,
     ReportsLogs,
     Variant,
@@ -29,6 +30,7 @@ from harness.nemesis.shapes import around, between
 START_S = 0.5
 STALL_S = 0.15
 """How long a round waits for the follower to reach a file operation."""
+SECOND_SHARE = 0.5
 ALL_SHARE = 0.25
 """The share of the rounds that end with all nodes connected.
 
@@ -48,9 +50,17 @@ class LaggardFault(SteeringFault):
        its log and restart. Or it crashes between two file operations.
     3. Only a bare majority with the follower is connected, until the follower has all entries.
        In some rounds, all nodes stay connected.
+    4. In some rounds with five or more nodes, a second follower has been away all the time. The
+       first one becomes the leader, and has to pass on what it has just got.
     """
 
     what = "followers are disturbed while they catch up, and then needed for the majority"
+
+    aside: frozenset[Link] = frozenset()
+    """The links of the second follower."""
+
+    async def hold(self, context: FaultContext, links: Collection[Link]) -> None:
+        await SteeringFault.hold(self, context, self.aside | {*links})
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         node, *others = self.followers(rng, leader.node)
@@ -61,6 +71,8 @@ class LaggardFault(SteeringFault):
             if (new := await self.elected(context, leader)) is None:
                 return
             leader, others = new, [it for it in self.followers(rng, new.node) if it != node]
+        second = others[-1:] if len(self.order) >= 5 and rng.random() < SECOND_SHARE else []
+        self.aside = frozenset(between(second, self.order) | between(self.order, second))
         await self.hold(context, around(node, self.order))
         for _ in range(2):
             context.burst(leader.node, rng.randint(4, 8 if has_tail else 20))
@@ -77,7 +89,16 @@ class LaggardFault(SteeringFault):
             await self.start(context, (node,))
             await until(lambda: serving(context, (node,)), min(START_S, context.left_s()), POLL_S)
         away = others[majority(len(self.order)) - 2 :]
-        await self._depend_on(context, node, [] if rng.random() < ALL_SHARE else away)
+        await self._depend_on(context, node, second if rng.random() < ALL_SHARE else away)
+        self.take(context, self.aside)
+        if second and isinstance(context.target, HasTransfer):
+            with suppress(*REFUSED):
+                await context.target.transfer(context.cluster, node, ASK_S)
+                await self.elected(context, leader)
+        self.aside = frozenset()
+        if second:
+            rest = [leader.node, *others[:-1]]
+            await self._depend_on(context, second[0], rest[majority(len(self.order)) - 2 :])
 
     async def _compact(self, context: FaultContext, node: str) -> None:
         if isinstance(context.target, HasCompaction):

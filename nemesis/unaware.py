@@ -6,6 +6,7 @@ Neither may be enough to serve a read.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,7 +17,10 @@ from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Varian
 from harness.nemesis.faults import REFUSED
 from harness.nemesis.rounds import ASK_S, Steering, SteeringFault, follows, successor
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import between
+from harness.nemesis.shapes import around, between
+
+TRANSFER_S = 0.4
+"""Most leaders give up a transfer after this time."""
 
 
 @dataclass(kw_only=True)
@@ -33,7 +37,8 @@ class UnawareFault(SteeringFault):
     5. The answers from step 2 arrive.
 
     In some rounds, the old leader was just elected, and has not committed an entry yet. In others,
-    it only hears nothing, and has to step down so that the followers can elect a successor.
+    it only hears nothing, and has to step down so that the followers can elect a successor. It
+    may have tried a transfer in vain before.
 
     Without a transfer, the far followers time out. The old leader may have stepped down by then.
     """
@@ -42,6 +47,8 @@ class UnawareFault(SteeringFault):
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         if rng.random() < 0.1:
+            if rng.random() < 0.5:
+                await self._fail_to_transfer(context, rng, leader)
             await self.hold(context, between(self.order, (leader.node,)))
             await self.require(context, (leader.node,), partial(successor, context, leader))
             return
@@ -74,6 +81,18 @@ class UnawareFault(SteeringFault):
         await self.hops(rng.uniform(1.5, 3))
         await self.hold(context, apart - between([it for it in voters if it != new.node], (old,)))
         await self.hops(rng.uniform(2, 4))
+
+    async def _fail_to_transfer(
+        self, context: FaultContext, rng: Random, leader: NodeStatus
+    ) -> None:
+        """Asks for a transfer to a node that is cut off, and waits until the leader gives it up."""
+        if isinstance(context.target, HasTransfer):
+            node = self.followers(rng, leader.node)[0]
+            await self.hold(context, around(node, self.order))
+            with suppress(*REFUSED):
+                await context.target.transfer(context.cluster, node, ASK_S)
+            await asyncio.sleep(TRANSFER_S)
+            self.take(context, self.held)
 
     async def _new_leader(
         self, context: FaultContext, rng: Random, leader: NodeStatus

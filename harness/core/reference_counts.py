@@ -17,6 +17,8 @@ NO_NEW_CALLS = "uncalled"
 A fault can stop all calls to a node for some time, so that no old requests are waiting at the node
 when clients call it again.
 """
+NO_WRITES = "only reads"
+"""The kind for nodes at which clients only repeat their last read."""
 MAY_EXIT = "may exit"
 """The kind for servers that have a reason to exit until the fault ends, such as a full disk.
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from harness.core.cluster import Cluster
-from harness.core.operations import CHANGES, Call, Completion, Outcome, is_answer
+from harness.core.operations import CHANGES, READS, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, Target, Workload
 from harness.core.steps import changed_keys, read_of
 from harness.core.tasks import first_cause
@@ -205,6 +205,9 @@ class Worker:
     """
     pairs: ReadAfterWrite | None = None
     route: Route | None = None
+    only_reads: Callable[[str], bool] = lambda _node: False
+    """Whether a fault forbids writes at a node. The thread then repeats its last read, if any."""
+    _last_read: Call | None = None
     _sessions: dict[str, _Session] = field(default_factory=dict)
     _processes: int = 0
     _extra_calls: asyncio.TaskGroup | None = None
@@ -264,14 +267,16 @@ class Worker:
                 await asyncio.sleep(due_s - now_s)
             elif call := await self.pairs.wait(self.thread, self.node, due_s - now_s):
                 used_s = due_s + 1e-6
-            if is_avoided(self.node):
+            is_idle = self.only_reads(self.node)
+            if is_avoided(self.node) or (is_idle and self._last_read is None):
                 await asyncio.sleep(POLL_S)
                 continue
-            call = call or self.workload.next(self.thread)
+            call = call or (self._last_read if is_idle else self.workload.next(self.thread))
             if call is None:
                 return
+            self._last_read = call if call.f in READS else self._last_read
             node = self.route.choose(call, due_s, is_taken) if self.route else self.node
-            self.burst(node, self.pace.extra(self.thread))
+            self.burst(node, 0 if is_idle else self.pace.extra(self.thread))
             session = self._sessions.get(node)
             if session is None or session.busy:
                 session = self._sessions[node] = _Session(self._new_process())

@@ -314,8 +314,9 @@ async def _load(
                     route=None if run.simulated else Route(node, run.plan.nodes),
                 )
                 # A script already contains the calls that faults asked for.
-                if thread == 0 and not isinstance(workload, Scripted):
-                    injector.burst = worker.burst
+                if not isinstance(workload, Scripted):
+                    worker.only_reads = injector.only_reads
+                    injector.burst = injector.burst if thread else worker.burst
                 calls = worker.run(
                     spec.time_limit_s, injector.needs_load, stop.is_set, injector.is_avoided
                 )

@@ -21,7 +21,7 @@ from harness.core.errors import HarnessError, LoadOver
 from harness.core.faults import TOO_LATE, UNCHECKED, FaultRecord, FaultStep, Proof
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
-from harness.core.reference_counts import NO_NEW_CALLS, ReferenceCounts
+from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
 from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
@@ -89,6 +89,10 @@ class Injector:
     def is_avoided(self, node: str) -> bool:
         """Whether clients must not call this node for now, because of a fault."""
         return any(node in nodes for nodes in self.claims.of(NO_NEW_CALLS).by_fault.values())
+
+    def only_reads(self, node: str) -> bool:
+        """Whether clients must not write at this node for now, because of a fault."""
+        return any(node in nodes for nodes in self.claims.of(NO_WRITES).by_fault.values())
 
     async def run(
         self, schedule: tuple[FaultStep, ...], spec: RunSpec | None = None, *, adapts: bool = False

@@ -16,6 +16,7 @@ from harness.core.campaign import RunSummary, State
 from harness.core.plan import RunSpec
 from harness.core.protocols import FitsSmallRuns
 from harness.core.rng import derive
+from harness.core.transactions import TRANSACTION_MODELS, TXN
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.runs import plugins
@@ -38,6 +39,8 @@ NEMESES = (3, 4, 5, 6)
 MOST_NEMESES = 7
 SMALL_SHARE = 0.7
 """The share of the new runs that have an option of :class:`FitsSmallRuns`."""
+TRANSACTIONS_SHARE = 0.12
+"""The share of the new runs with a workload of transactions, if the target has them."""
 ALONE_EVERY = 2
 """With more than :data:`MOST_NEMESES`, one in this number of runs has only one nemesis.
 
@@ -87,6 +90,9 @@ class GuidedSearch:
         }
         target, given = target_kind(spec), {it.partition("=")[0] for it in spec.options}
         small = target.for_small_runs if isinstance(target, FitsSmallRuns) else ()
+        self._has_transactions = (
+            TXN in getattr(target, "functions", ()) and spec.workload not in TRANSACTION_MODELS
+        )
         self._small = [it for it in small if it.partition("=")[0] not in given]
         self._alone: dict[str, list[RunSpec]] = {it: [] for it in spec.nemeses}
         """For each nemesis, the runs that had no other."""
@@ -153,7 +159,11 @@ class GuidedSearch:
         return self._kept[state]
 
     def _drawn(self) -> RunSpec:
-        return swarm(replace(self._spec, seed=next(self._seeds)))
+        spec = replace(self._spec, seed=next(self._seeds))
+        rng = derive(spec.seed, "guided/transactions")
+        if self._has_transactions and rng.random() < TRANSACTIONS_SHARE:
+            spec = replace(spec, workload=rng.choice([*TRANSACTION_MODELS]))
+        return swarm(spec)
 
     def _new(self) -> RunSpec:
         """A small run with dense faults, because such a run reaches the most states in a second."""

@@ -61,6 +61,7 @@ MIXES: Mapping[str, Mix] = {
     "reads": Mix(("unaware",), nodes=5),
     "changes": Mix(("rivals",), "brutal"),
     "laggards": Mix(("laggard",), "brutal"),
+    "idle": Mix(("idle",), "brutal"),
     "shuffles": Mix(("shuffle",), "brutal"),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),

@@ -58,12 +58,14 @@ class AvailabilityCheck:
         catching_up = CatchingUp(evidence)
         # After the last write was called, no answer is due.
         last = writes[-1].start if writes else 0
+        if any(it.kind == "idle" for it in evidence.faults):
+            last = max([last, *(it.start for it in reads if not it.final)])
         for window in windows(evidence.faults, evidence.nodes, last):
             if window.until - window.since < bound:
                 continue
             checked += 1
             found += _silent_nodes(writes, window, bound, catching_up)
-            found += _refusing_nodes(writes, window, bound)
+            found += _refusing_nodes(writes, window, bound, catching_up)
             found += _nodes_without_reads(reads, writes, window, bound, catching_up)
             for silence in _silences(writes, window):
                 longest = max(longest, silence[1] - silence[0])
@@ -116,6 +118,12 @@ def _failures(
                 yield node, row
 
 
+def _stands_still(
+    row: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
+) -> bool:
+    return bool(_standstills(row[0].start, row[-1].start, window, bound, catching_up))
+
+
 def _at_a_node(sentence: str, row: Sequence[Operation]) -> Anomaly:
     return _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
 
@@ -134,7 +142,7 @@ def _silent_nodes(
 ) -> Iterator[Anomaly]:
     """Finds healthy nodes that answered no write for longer than ``bound`` (nanoseconds)."""
     for node, row in _failures(writes, window, bound, lambda it: it.outcome is Outcome.INFO):
-        if _standstills(row[0].start, row[-1].start, window, bound, catching_up):
+        if _stands_still(row, window, bound, catching_up):
             yield _at_a_node(
                 f"{node} did not answer {_count(row, 'write')}, although it was running and "
                 "connected to a majority.",
@@ -142,7 +150,9 @@ def _silent_nodes(
             )
 
 
-def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> Iterator[Anomaly]:
+def _refusing_nodes(
+    writes: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
+) -> Iterator[Anomaly]:
     """Finds healthy nodes that refused all writes for longer than ``bound`` while others served.
 
     A node may refuse if it has no link to the leader, or if only leaders serve in this system. So
@@ -152,9 +162,8 @@ def _refusing_nodes(writes: Sequence[Operation], window: Window, bound: int) -> 
         return
     for node, row in _failures(writes, window, bound, lambda it: not _is_served(it)):
         refused, others = sum(it.outcome is Outcome.FAIL for it in row), _served(writes, row)
-        turns = sum(one.node != other.node for one, other in itertools.pairwise(others))
-        in_turns = turns >= LEAST_TURNS and others[0].start + bound < others[-1].start
-        if refused >= LEAST_CALLS and in_turns:
+        in_turns = _turns(others) and others[0].start + bound < others[-1].start
+        if refused >= LEAST_CALLS and in_turns and _stands_still(row, window, bound, catching_up):
             yield _at_a_node(
                 f"{node} served none of {_count(row, 'write')}, although it was connected to all "
                 "other nodes and they served.",
@@ -169,22 +178,33 @@ def _nodes_without_reads(
     bound: int,
     catching_up: CatchingUp,
 ) -> Iterator[Anomaly]:
-    """Finds healthy nodes that served writes but no read for longer than ``bound``.
+    """Finds healthy nodes that served no read for longer than ``bound``, for no good reason.
 
-    The writes show that the node reaches a leader. A read may also have to wait until the node has
-    caught up.
+    Good reasons are that the node is catching up, or serves no writes either. Other rules judge the
+    writes. If there were no writes, the node must have served in turns with others before, because
+    only leaders serve in some systems.
     """
     if window.cut:
         return
     for node, failed in _failures(reads, window, bound, lambda it: it.outcome is not Outcome.OK):
         own = [it for it in _served(writes, failed) if it.node == node]
         row = [it for it in failed if own and own[0].start <= it.start <= own[-1].start]
-        if len(row) >= LEAST_CALLS and _standstills(
-            row[0].start, row[-1].start, window, bound, catching_up
-        ):
+        although = "it served writes"
+        written = between(writes, "start", failed[0].start, failed[-1].start)
+        since = written[-1].start if written else 0
+        earlier = between(reads, "start", 0, failed[0].start)
+        if len(row) < LEAST_CALLS and _turns([it for it in earlier if _is_served(it)]):
+            row = [it for it in failed if it.start > since]
+            although = "it was running and connected to a majority"
+        if len(row) >= LEAST_CALLS and _stands_still(row, window, bound, catching_up):
             yield _at_a_node(
-                f"{node} served none of {_count(row, 'read')}, although it served writes.", row
+                f"{node} served none of {_count(row, 'read')}, although {although}.", row
             )
+
+
+def _turns(served: Sequence[Operation]) -> bool:
+    """Whether several nodes served at the same time."""
+    return sum(one.node != other.node for one, other in itertools.pairwise(served)) >= LEAST_TURNS
 
 
 def _is_served(write: Operation) -> bool:

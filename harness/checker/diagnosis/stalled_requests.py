@@ -77,7 +77,7 @@ def at_leader(period: Period, leader: Node, requests: Requests) -> Iterator[Why]
         and not period.sent(leader, "read-ok")
         and leader.commit >= before.last
     ):
-        why = " It had committed no entry of its own term." * (leader.end[0] < leader.term)
+        why = " It had appended no entry of its own term." * (leader.end[0] < leader.term)
         rounds = {it["round"] for it in period.got(leader, "append-ok")}
         if rounds and rounds.isdisjoint(it["round"] for it in period.sent(leader, "append")):
             why = " The answers to its heartbeats did not repeat the numbers of their rounds."
