@@ -87,6 +87,7 @@ class Cluster:
     """All nodes, and what they have done together. Times are in run nanoseconds.
 
     Attributes:
+        current: the node whose line is being read.
         has_messages: whether the traces contain the optional messages.
         top: the highest index that a leader has committed.
         entries: (index, term) → the checksum, the previous entry's term and the first writer.
@@ -95,6 +96,7 @@ class Cluster:
     """
 
     nodes: dict[str, Node]
+    current: str = ""
     has_messages: bool = False
     leaders: dict[int, Leader] = field(default_factory=dict)
     commits: dict[int, Commit] = field(default_factory=dict)
@@ -182,6 +184,7 @@ class Cluster:
         node.log.replace_from(first, line["log"], line.get("sums"))
         did = REPLACED if first <= before else "appended"
         entries = f"{did} the entries {first} to {node.log.last}"
+        entries = f"{did} entry {first}" if first == node.log.last else entries
         node.files.saved(entries if line["log"] else f"{RESET} {first - 1}")
         node.files.replace_entries(first, node.log.last)
         self._note_entries(node, line["from"])

@@ -10,6 +10,8 @@ from math import inf
 
 from harness.checker.diagnosis.ballots import Ballots
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.coincidences import Coincidences
+from harness.checker.diagnosis.commit_checks import unchecked_commits
 from harness.checker.diagnosis.commits import FEW_COPIES, Commits
 from harness.checker.diagnosis.disks import Disks
 from harness.checker.diagnosis.elections import FEW_VOTES, Elections
@@ -74,10 +76,11 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
         return None
     until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     cluster = Cluster({name: Node(name) for name in record.plan.nodes})
-    requests, states = Requests(cluster, record), States(cluster, record)
+    events = Coincidences(cluster, record)
+    requests, states = Requests(cluster, record), States(cluster, record, events)
     ballots = Ballots(cluster, record)
     groups = (Wire, Disks, Elections, Leaders, Commits, Followers, Members)
-    rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests]
+    rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests, events]
     special: Reads | Period | Exits | PreVotes = Reads(cluster, record)
     if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
         anomaly, until = crash, crash.at_ns or 0
@@ -86,7 +89,7 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
         special = Period(cluster, record, since)
         rules.append(ballots)
     elif anomaly.kind in EXITS:
-        special = Exits(cluster, record, until)
+        special = Exits(cluster, record, until, events)
     elif anomaly.kind == findings.NO_PRE_VOTE:
         special = PreVotes(cluster, record)
     # The second entry of a write that took effect twice can come after the wrong result.
@@ -97,7 +100,7 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
     # A breach after the first violation in the traces may be a consequence of this violation.
     violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
     if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
-        return _of_breaches(first, found)
+        return _diagnosis(_of_breaches(first, found), events)
     if not complete or violated <= until:
         return None
     match special:
@@ -117,11 +120,13 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
             breach = stall(special, ballots, requests, waiting, reads="reads" in named)
         case Reads() if anomaly.operations and not anomaly.transactions:
             if old := _old_reads(special, anomaly, until):
-                return _diagnosis(old)
+                return _diagnosis(old, events)
             breach = Outcomes(requests, states, anomaly, until).explain()
+        case Reads() if unchecked := unchecked_commits(record, until):
+            return _diagnosis(unchecked, events)
         case _:
             return None
-    return _diagnosis([breach]) if breach else None
+    return _diagnosis([breach], events) if breach else None
 
 
 def _last_answer(record: RunRecord, anomaly: Anomaly, until: int) -> int:
@@ -134,11 +139,13 @@ def _violations(record: RunRecord) -> list[Anomaly]:
     return [it for it in in_traces(record) if it.kind != findings.NO_PRE_VOTE]
 
 
-def _of_breaches(first: Sequence[Breach], found: Mapping[str, Sequence[Breach]]) -> Diagnosis:
-    """Describes the rule that was broken first. Elections and commits use the same quorum."""
+def _of_breaches(
+    first: Sequence[Breach], found: Mapping[str, Sequence[Breach]]
+) -> Sequence[Breach]:
+    """The breaches of the rule that was broken first. Elections and commits use the same quorum."""
     quorums = {FEW_VOTES, FEW_COPIES}
     if first[0].mechanism not in quorums or not quorums <= found.keys():
-        return _diagnosis(first)
+        return first
     both = sorted((*found[FEW_VOTES], *found[FEW_COPIES]), key=lambda it: it.t)
     shared = set.intersection(
         *({name for it in found[one] for name in it.hints} for one in quorums)
@@ -146,16 +153,12 @@ def _of_breaches(first: Sequence[Breach], found: Mapping[str, Sequence[Breach]])
     mechanism = (
         "The quorum is wrong: both elections and commits succeed without a majority of the voters."
     )
-    return _diagnosis(
-        [
-            replace(
-                it,
-                mechanism=mechanism,
-                hints={name: it.hints[name] for name in it.hints if name in shared},
-            )
-            for it in both
-        ]
-    )
+    return [
+        replace(
+            it, mechanism=mechanism, hints={key: it.hints[key] for key in it.hints if key in shared}
+        )
+        for it in both
+    ]
 
 
 def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
@@ -169,8 +172,8 @@ def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
     return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
 
 
-def _diagnosis(breaches: Sequence[Breach]) -> Diagnosis:
-    return Diagnosis(breaches[0].cause, breaches[0].t, words(breaches))
+def _diagnosis(breaches: Sequence[Breach], events: Coincidences) -> Diagnosis:
+    return Diagnosis(breaches[0].cause, breaches[0].t, words(breaches, events.shared))
 
 
 def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:
@@ -201,6 +204,7 @@ def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns
                     most = count + FURTHER_LINES if is_found else most
                 if count >= most or (t > end_ns and not is_found):
                     break
+                cluster.current = node.name
                 for group in rules if error else ():
                     group.settle(t)
                 if line.e == "message":

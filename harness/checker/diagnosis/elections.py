@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import WEAK, Rules, names
+from harness.checker.diagnosis.rule import STEP_NS, WEAK, Rules, names
 from harness.core import causes, findings
 from harness.core.run import RunRecord
 
@@ -166,7 +166,16 @@ class Elections(Rules):
         """Checks a change of the role or the term."""
         term, role = line["term"], line["role"]
         self._newer.pop(node.name, None)
-        if term < node.term:
+        if term < node.term and t - node.started < STEP_NS:
+            hints = {"snapshot": "That is the term of its snapshot."}
+            self.report(
+                findings.TERM_WENT_BACK,
+                t,
+                "A server began in an earlier term than the one that it had read from its disk.",
+                f"{node.name} restarted with term {node.term} on its disk, but used term {term}.",
+                hints if term == node.log.snapshot_term else {},
+            )
+        elif term < node.term:
             self.report(
                 findings.TERM_WENT_BACK,
                 t,

@@ -9,6 +9,7 @@ from pathlib import PurePath
 
 from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.coincidences import TRANSFER_NS, TRANSFERRING, Coincidences
 from harness.checker.diagnosis.file_mistakes import UNUSUAL, Mistake, losses, refusals
 from harness.checker.diagnosis.rule import STEP_NS, Rules
 from harness.checker.explain.disk_faults import (
@@ -41,14 +42,15 @@ _FRAME = re.compile(r'^  File "(.+)", line \d+, in (\S+)\n(?:    (\S.*))?', re.M
 class Exits(Rules):
     """Notes what each server did last, and what it found at its last successful start."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord, until_ns: int) -> None:
+    def __init__(
+        self, cluster: Cluster, record: RunRecord, until_ns: int, events: Coincidences
+    ) -> None:
         super().__init__(cluster, record)
+        self._events = events
         self._until_ns = until_ns
         self._found: dict[str, str] = {}
         self._last: dict[str, int] = {}
         """Node → the time of its last line."""
-        self._events: defaultdict[str, dict[str, int]] = defaultdict(dict)
-        """Node → rare things that it has done, as clauses → the last time."""
         self._ids: dict[tuple[str, int], Fields] = {}
         """(node, id) → the first message with this id that the node has sent or received."""
         self._handling: defaultdict[str, list[Fields]] = defaultdict(list)
@@ -70,26 +72,6 @@ class Exits(Rules):
         if t <= self._until_ns:
             self._last[node.name] = t
             self._handling[node.name].clear()
-
-    def on_role(self, t: int, node: Node, line: Fields) -> None:
-        """Notes the begin or the end of a leadership."""
-        if "leader" in (node.role, line["role"]):
-            did = "become the leader" if line["role"] == "leader" else "stepped down as the leader"
-            self._note(t, node, did)
-
-    def on_config(self, t: int, node: Node, _line: Fields) -> None:
-        """Notes a change of the members."""
-        self._note(t, node, "changed its configuration")
-
-    def on_snapshot(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a snapshot."""
-        self._note(
-            t, node, f"{'installed' if line['index'] > node.log.last else 'taken'} a snapshot"
-        )
-
-    def _note(self, t: int, node: Node, did: str) -> None:
-        if t <= self._until_ns:
-            self._events[node.name][did] = t
 
     def on_message(self, t: int, node: Node, line: Fields) -> None:
         """Notes a message."""
@@ -147,8 +129,12 @@ class Exits(Rules):
     def _circumstances(self, node: Node, error: str) -> str:
         """Sentences about rare events just before a crash, and about an id in its error."""
         since = self._last.get(node.name, self._until_ns) - STEP_NS
-        just = listed([did for did, t in self._events[node.name].items() if t >= since])
+        is_recent = self._until_ns - since <= 2 * STEP_NS or self._handling[node.name]
+        just = listed(self._events.during(node.name, since, self._until_ns) if is_recent else [])
         words = f" It had just {just}." * bool(just)
+        recent = self._events.during(node.name, self._until_ns - TRANSFER_NS, since)
+        if TRANSFERRING in recent and node.role == "leader":
+            words += " It was transferring its leadership."
         for number in re.findall(r"(?<![\d.:])\d{4,20}(?![.:]?\d)", error):
             if line := self._ids.get((node.name, int(number))):
                 what = "a forwarded write" if "forward" in line["kind"] else "a read index request"

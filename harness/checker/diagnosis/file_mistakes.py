@@ -23,6 +23,8 @@ _NUMBER = re.compile(r"[-_.]?[0-9].*")
 _WORD = re.compile(r"[\w.-]*\w")
 _GARBLED = re.compile(r"(?i)checksum|crc|length|ends|torn|incomplete|short|eof")
 """Words for a record that is incomplete, and not just in the wrong place."""
+_SHORT = re.compile(r"(?i)ends within|torn|incomplete|short|eof")
+"""Words for a record that seems to reach beyond the end of its file."""
 _POSITION = re.compile(r"\b(?:byte|offset|position)\W+(\d{1,18})\b")
 
 
@@ -104,10 +106,12 @@ def refusals(files: Files, error: str, *, power: bool) -> Iterator[Mistake]:
             )
         elif name in error and (position := _POSITION.search(error)):
             torn = power and bool(_GARBLED.search(error))
-            yield from _unreadable(name, file, int(position[1]), torn=torn)
+            yield from _unreadable(name, file, int(position[1]), error, torn=torn)
 
 
-def _unreadable(name: str, file: File, position: int, *, torn: bool) -> Iterator[Mistake]:
+def _unreadable(
+    name: str, file: File, position: int, error: str, *, torn: bool
+) -> Iterator[Mistake]:
     """Finds the append that wrote a damaged byte.
 
     ``torn`` is whether a write that a power loss has torn can explain the error.
@@ -131,6 +135,11 @@ def _unreadable(name: str, file: File, position: int, *, torn: bool) -> Iterator
         yield Mistake(
             "After the server has cut off a torn tail, it writes records that it cannot read.",
             f"{at} is where it had cut this file, and had then appended to it.",
+        )
+    elif write.saved and write.end == file.synced == file.size and _SHORT.search(error):
+        yield Mistake(
+            "The server takes a complete record at the very end of a file for an unfinished one.",
+            f"{at} belongs to the last write to this file, which was complete and synced.",
         )
     else:
         before = file.writes[max(0, file.writes.index(write) - 1)]

@@ -46,6 +46,7 @@ class Heard:
 class Follower:
     """What a follower has received since its start.
 
+    ``senders`` are the terms of the leaders whose entries it has taken since its last save.
     ``stale`` is an append of an earlier term, if no other entries have arrived since the last save.
     ``step`` has the messages that the node has received since it last sent or saved something.
     ``compacted`` is the time of its last save if that had only a snapshot. ``piece`` is the index
@@ -54,11 +55,16 @@ class Follower:
 
     terms: defaultdict[int, Heard] = field(default_factory=lambda: defaultdict(Heard))
     may_commit: int = 0
-    unsaved: bool = False
+    senders: set[int] = field(default_factory=set)
     stale: Fields | None = None
     compacted: float = -inf
     piece: int = 0
     step: list[Fields] = field(default_factory=list)
+
+    @property
+    def unsaved(self) -> bool:
+        """Whether it may have entries in memory that are not on its disk yet."""
+        return bool(self.senders)
 
 
 class Followers(Rules):
@@ -104,7 +110,8 @@ class Followers(Rules):
             if line["entries"]:
                 first = min(heard.offered.start, prev + 1) if heard.offered else prev + 1
                 heard.offered = range(first, max(heard.offered.stop, end + 1))
-                own.unsaved, own.stale = True, None
+                own.stale = None
+                own.senders.add(line["term"])
         own.may_commit = max(own.may_commit, min(heard.compared, heard.commit))
 
     def _agreed(self, node: Node, line: Fields) -> int:
@@ -173,12 +180,30 @@ class Followers(Rules):
                 f"entry {max(heard.compared, node.commit)}.{entries}"
             )
             self.report(causes.LOGS_DIVERGE, t, UNCOMPARED, evidence, hints)
+        elif differs and not self._has_had(node, index, term):
+            self.report(
+                causes.LOGS_DIVERGE,
+                t,
+                "The log in the memory of a node has an entry at the wrong index.",
+                f"{did} with term {term}. It had neither saved nor been sent such an entry there, "
+                f"and the leader's is of term {theirs}.",
+            )
         elif differs and index > heard.compared:
             mechanism = "A follower committed an entry that differs from the leader's."
             self.report(causes.LOGS_DIVERGE, t, mechanism, f"{did}.{entries}")
         elif differs and index in heard.offered:
             evidence = f"{did} after {leader.node} had sent it another one.{entries}"
             self.report(causes.LOGS_DIVERGE, t, KEPT, evidence)
+
+    def _has_had(self, node: Node, index: int, term: int) -> bool:
+        """Whether an entry can be in the log of a node, rightly or not."""
+        senders = self._of[node.name].senders
+        is_unsaved = any(
+            it.term_at(index) == term
+            for it in self.cluster.leaders.values()
+            if it.term in senders or (it.node == node.name and node.stepped_down)
+        )
+        return node.log.term(index) == term or is_unsaved or not self.cluster.has_messages
 
     def _commits_without_append(self, t: int, node: Node, index: int) -> bool:
         """Reports a commit index that comes from another source than an append, if it does."""
@@ -312,7 +337,7 @@ class Followers(Rules):
         """Checks the entries that a node writes, and those that it removes."""
         own, first, runs = self._of[node.name], line["from"], line["log"]
         last = runs[-1][1] if runs else first - 1
-        stale, own.stale, own.unsaved = own.stale, None, False
+        stale, own.stale, own.senders = own.stale, None, set()
         own.compacted = -inf
         writer = self.cluster.leaders.get(runs[-1][2]) if runs else None
         if (

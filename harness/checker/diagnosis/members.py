@@ -29,7 +29,17 @@ class Members(Rules):
     def on_config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a change by a leader. The commits of the same step may follow in the trace."""
         self._wrong.discard(node.name)
-        if node.role == "leader" and node.configs and line["index"] > node.log.last:
+        is_new = node.role == "leader" and node.configs and line["index"] > node.configs[-1][0]
+        if is_new and line["index"] <= node.log.last:
+            self.report(
+                causes.UNSAFE_CHANGE,
+                t,
+                "A leader gave a new configuration the index of an earlier entry, and not that of "
+                "its own entry.",
+                f"{node.name} began to use a configuration with the index {line['index']}, but its "
+                f"log already had entries up to {node.log.last}.",
+            )
+        elif node.role == "leader" and node.configs and line["index"] > node.log.last:
             self._changes[node.name] = t, node.configs[-1], (line["index"], tuple(line["voters"]))
 
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:

@@ -59,14 +59,18 @@ class Period(Rules):
         for receiver in line.get("to", ()):
             self._last[node.name, receiver, line["kind"]] = line
         if t >= self.since_ns:
-            if not self.before:
-                nodes = self.cluster.nodes.values()
-                self.before = {it.name: Indexes(it.log.last, it.commit, it.applied) for it in nodes}
+            self._begin()
             self._lines[node.name, "to" if "to" in line else "from", line["kind"]].append(line)
+
+    def _begin(self) -> None:
+        if not self.before:
+            nodes = self.cluster.nodes.values()
+            self.before = {it.name: Indexes(it.log.last, it.commit, it.applied) for it in nodes}
 
     def on_operator(self, t: int, node: Node, line: Fields) -> None:
         """Notes the result of an operator's request."""
         if t >= self.since_ns and line["result"]:
+            self._begin()
             self.results[node.name].append(line)
 
     def got_append(self, t: int, node: Node, _line: Fields) -> None:

@@ -9,6 +9,7 @@ from operator import itemgetter
 from typing import Any
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Leader, Node
+from harness.checker.diagnosis.coincidences import TRANSFER_NS
 from harness.checker.diagnosis.rule import MOST, Rules, Why, names
 from harness.checker.explain.circumstances import end_of
 from harness.core import causes
@@ -55,6 +56,11 @@ class Reads(Rules):
         """Notes a commit index."""
         self._events[node.name, "commit"].append((t, line["index"]))
 
+    def on_operator(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a transfer."""
+        if (line["request"], line["result"]) == ("transfer", "ok"):
+            self._events[node.name, "transfer"].append((t,))
+
     def sent_append(self, t: int, node: Node, line: Fields) -> None:
         """Notes a broadcast."""
         self._events[node.name, "round"].append((t, line["round"]))
@@ -98,14 +104,26 @@ class Reads(Rules):
                     f"although entry {index} had been in an answer before this read began. "
                 )
                 self.report(
-                    why.cause, end_of(read), why.mechanism, evidence + why.evidence, why.hints
+                    why.cause,
+                    end_of(read),
+                    why.mechanism,
+                    evidence + why.evidence,
+                    why.hints,
+                    node=why.node or read.node,
                 )
 
     def explain_alone(self, read: Operation) -> None:
         """Reports a read that was served without a path to a majority."""
         if why := self._skipped_step(read, None):
             evidence = f"{read.node} served a read while it was cut off. {why.evidence}"
-            self.report(why.cause, end_of(read), why.mechanism, evidence.rstrip(), why.hints)
+            self.report(
+                why.cause,
+                end_of(read),
+                why.mechanism,
+                evidence.rstrip(),
+                why.hints,
+                node=why.node or read.node,
+            )
 
     def _skipped_step(self, read: Operation, index: int | None) -> Why | None:
         """The step that was skipped for a read. ``index`` is the entry that it lacks, if any."""
@@ -160,7 +178,7 @@ class Reads(Rules):
         terms = [it for it in self.cluster.leaders.values() if it.node == name and it.t <= sent[0]]
         why = self._by_leader(terms[-1], index, arrived[0], sent[0]) if terms else None
         return why and why._replace(
-            evidence=f"{name} had given it the index {given}. {why.evidence}"
+            node=name, evidence=f"{name} had given it the index {given}. {why.evidence}"
         )
 
     def _by_leader(self, leader: Leader, index: int | None, since: int, until: int) -> Why | None:
@@ -212,6 +230,9 @@ class Reads(Rules):
             "none": f"{name} did not wait for answers to a new heartbeat, so it relied on earlier "
             "answers or on a lease, or checked nothing."
         }
+        asked = self._last(name, "transfer", until)
+        if asked and asked[0] >= max(leader.t, since - TRANSFER_NS):
+            hints["transfer"] = f"{name} was transferring its leadership."
         if old:
             hints["old"] = f"{names(old)} answered only heartbeats from before the read."
         return hints

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules
+from harness.checker.diagnosis.rule import SURE, Rules
 from harness.core import causes
 from harness.core.run import RunRecord
 
@@ -32,6 +32,7 @@ class Requests(Rules):
         """Checksum → the time, node and line of each answer."""
         self.has_sessions = False
         self._ids: dict[tuple[str, int], tuple[int, str]] = {}
+        self._answered: set[tuple[str, int]] = set()
         self._top = 0
 
     def catch_up(self) -> None:
@@ -54,7 +55,8 @@ class Requests(Rules):
         self.arrivals[line["from"], line["id"]].append(t)
 
     def got_forward_ok(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes that a forward was refused."""
+        """Notes that a forward was answered or refused."""
+        self._answered.add((node.name, line["id"]))
         if line.get("refused"):
             self.refused.add((node.name, line["id"]))
 
@@ -85,6 +87,11 @@ class Requests(Rules):
             hints["reused"] = (
                 f"{node.name} had forwarded the write with the id {own[-1][2]}, which it had "
                 "already used before its restart."
+            )
+        elif own and all(it[1:3] not in self._answered for it in own):
+            hints[SURE + "unanswered"] = (
+                f"{node.name} had forwarded the write, but the answer with its id had not arrived. "
+                "So it has used the answer to another forward."
             )
         replaced = [
             term

@@ -22,6 +22,12 @@ STEP_NS = SECOND // 100
 WEAK = "weak: "
 """A hint whose name begins with this is shown only if no other hint fits."""
 
+SURE = "sure: "
+"""A hint whose name begins with this cannot fit by chance, so one breach is enough."""
+
+EVENTS = ("restart", "transfer", "snapshot")
+"""A rare event is not named again if the cause already has its word."""
+
 AGREEMENT = 0.8
 """A hint is shown only if it fits this share of all breaches of its rule."""
 
@@ -36,6 +42,7 @@ class Breach:
         mechanism: a sentence that says what failed, without names and numbers.
         evidence: what the node did, as sentences.
         hints: sentences that narrow the cause down, by name. One of them can fit by chance.
+        node: the node that made the step, if it is known.
     """
 
     cause: str
@@ -43,6 +50,7 @@ class Breach:
     mechanism: str
     evidence: str
     hints: Mapping[str, str] = field(default_factory=dict)
+    node: str = ""
 
 
 class Why(NamedTuple):
@@ -52,15 +60,30 @@ class Why(NamedTuple):
     mechanism: str
     evidence: str
     hints: Mapping[str, str] = MappingProxyType({})
+    node: str = ""
 
 
-def words(breaches: Sequence[Breach]) -> str:
-    """Describes one of the breaches of a rule: the first with the hints that most of them have."""
+def words(
+    breaches: Sequence[Breach], shared: Callable[[Sequence[tuple[str, int]]], list[str]]
+) -> str:
+    """Describes one of the breaches of a rule: the first with the hints that most of them have.
+
+    ``shared`` returns sentences about what nodes had in common at some times.
+    """
     counts = Counter(name for it in breaches for name in it.hints)
-    usual = [name for name, count in counts.items() if count >= AGREEMENT * len(breaches)]
+    usual = [
+        name
+        for name, count in counts.items()
+        if count >= AGREEMENT * len(breaches) or name.startswith(SURE)
+    ]
     usual = [name for name in usual if not name.startswith(WEAK)] or usual
     first = max(breaches, key=lambda it: sum(name in it.hints for name in usual))
     hints = [first.hints[name] for name in usual if name in first.hints]
+    if first.node:
+        others = (it for it in breaches if it.node and it is not first)
+        said = " ".join((first.mechanism, first.evidence, *hints))
+        events = shared([(it.node, it.t) for it in (first, *others)])
+        hints += (it for it in events if not any(word in it and word in said for word in EVENTS))
     return " ".join((first.mechanism, f"{_when(first.t)}, {first.evidence}", *hints))
 
 
@@ -101,13 +124,16 @@ class Rules:
         hints: Mapping[str, str] | None = None,
         *,
         unless: Callable[[], bool] | None = None,
+        node: str | None = None,
     ) -> None:
         """Records a :class:`Breach`.
 
         Pass ``unless`` if an event of another node could refute it. Because of the clock error,
-        this event may still come. ``unless`` returns whether it has come.
+        this event may still come. ``unless`` returns whether it has come. The default for
+        ``node`` is the node of the current line.
         """
-        breach = Breach(cause, t, mechanism, evidence, {} if hints is None else hints)
+        node = self.cluster.current if node is None else node
+        breach = Breach(cause, t, mechanism, evidence, {} if hints is None else hints, node)
         if unless is not None and self._uncertainty_ns:
             self._suspected.append((breach, unless))
         else:

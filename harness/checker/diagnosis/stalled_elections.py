@@ -160,6 +160,8 @@ def _unanswered(period: Period, ballots: Ballots, node: Node, has: str) -> Itera
         if not cluster.emptied(node, granted):
             mechanism = "No election succeeds, although a majority grants its votes."
             evidence = f"{did}, and {names(granted)} granted them.{period.learners(node)}"
+            if len({node.name, *granted}.intersection(cluster.voters(node))) == len(voters):
+                evidence += f" These are all {len(voters)} voters, so it counts the votes wrongly."
             yield Why(NO_LEADER, mechanism, evidence)
         return
     if len({it["term"] for it in asked}) == 1 and not any(it["pre"] for it in asked):

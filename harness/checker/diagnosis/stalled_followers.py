@@ -156,15 +156,6 @@ def _without_entries(period: Period, leader: Node, node: Node) -> tuple[str, str
         lowest, hint = min(it["prev"] for it in rejects), rejects[-1]["index"]
         how = f"It rejected {len(rejects)} appends, none before entry {lowest}, and pointed to "
         how += f"entry {hint}."
-        fitting = [it for it in appends if node.log.term(it["prev"]) == it["prev_term"]]
-        refused = {it["prev"] for it in rejects}
-        if wrong := next((it for it in fitting if it["prev"] in refused), None):
-            where = "its snapshot" if wrong["prev"] == node.log.snapshot else "its log"
-            return (
-                "it rejects appends that fit its log",
-                f"It rejected appends after entry {wrong['prev']} of term {wrong['prev_term']}, "
-                f"although {where} has this entry.",
-            )
         if lowest < node.log.snapshot:
             return (
                 "it rejects appends that begin within its snapshot",
@@ -173,6 +164,11 @@ def _without_entries(period: Period, leader: Node, node: Node) -> tuple[str, str
         elected = period.cluster.leaders[leader.term]
         if lowest == elected.commit:
             how += f" The commit index of {leader.name} was {lowest} when it was elected."
+        elif piece and piece["term"] == leader.term and piece["index"] == lowest:
+            return (
+                "the leader takes a snapshot for delivered that the follower has not installed",
+                f"{how} At {period.when(piece)}, it had been sent a snapshot up to entry {lowest}.",
+            )
         elif lowest <= leader.log.snapshot and hint < leader.log.snapshot:
             how += f" The snapshot of {leader.name} covers these entries, but it sent none."
         return "the leader does not go back to where the logs agree", how

@@ -23,11 +23,14 @@ def uncommitted(period: Period, leader: Node) -> Iterator[Why]:
         and not period.cluster.emptied(leader, confirmed)
     ):
         old = " It had appended no entry of its own term." * (leader.end[0] < leader.term)
+        had = f"{names(confirmed)} confirmed entry {last}"
+        if period.is_majority(leader, set()):
+            had = f"it was the only voter and had saved entry {last}"
         yield Why(
             NO_COMMIT,
-            "A leader does not commit entries that a majority has confirmed.",
-            f"the commit index of {leader.name} stayed at {commit}, although {names(confirmed)} "
-            f"confirmed entry {last}.{old or period.learners(leader)}",
+            "A leader does not commit entries that a majority has on disk.",
+            f"the commit index of {leader.name} stayed at {commit}, although {had}."
+            f"{old or period.learners(leader)}",
         )
     for node in period.cluster.nodes.values():
         _, known, applied = period.before[node.name]

@@ -34,11 +34,15 @@ def _reasons(
         yield from followers.unheard(period, node)
         yield from followers.mute(period, node)
     yield from elections.deaf_leaders(period)
-    leaders = [it for it in period.healthy if it.role == "leader" and period.sent(it, "append")]
+    leaders = [
+        it
+        for it in period.cluster.nodes.values()
+        if it.role == "leader" and (it in period.healthy or period.is_majority(it, set()))
+    ]
     leader = max(leaders, key=lambda it: it.term, default=None)
     if any(it.t >= period.since_ns for it in period.cluster.leaders.values()):
         yield from elections.changing_leaders(period)
-    elif leader is None:
+    elif leader is None or leader.name not in period.before:
         yield from elections.failed_elections(period, ballots)
     else:
         last, commit, _ = period.before[leader.name]

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.rule import Rules, span
 from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
@@ -15,6 +16,8 @@ from harness.core.run import RunRecord
 CAUSE = findings.DIFFERENT_STATES_AT_ONE_INDEX
 STATE_EVERY = 8
 """A node reports its state after each multiple of this number (docs/trace-format.md)."""
+FRESH = 200
+"""A mistake in a snapshot usually shows within this number of entries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,8 +44,14 @@ class State:
 class States(Rules):
     """All nodes have the same state after an entry, whether or not they have loaded a snapshot."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
+    def __init__(self, cluster: Cluster, record: RunRecord, events: Coincidences) -> None:
         super().__init__(cluster, record)
+        self._events = events
+        self._reported: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
+        """Node → the index and the time of each state that it has reported."""
+        self._agreed: defaultdict[tuple[str, str], int] = defaultdict(int)
+        """Two nodes → the last index at which they had the same state."""
+        self._having: defaultdict[int, list[str]] = defaultdict(list)
         self._states: dict[int, State] = {}
         self._indexes: dict[str, int] = {}
         """Fingerprint → the first index at which it occurred."""
@@ -109,7 +118,11 @@ class States(Rules):
         step = index - node.applied, previous > node.applied and previous != index
         state = State(fingerprint, node.name, *self._loaded[node.name], previous, *step)
         first = self._states.setdefault(index, state)
+        self._reported[node.name].append((index, t))
         if first.fingerprint == fingerprint:
+            for other in self._having[index]:
+                self._agreed[node.name, other] = self._agreed[other, node.name] = index
+            self._having[index].append(node.name)
             self._indexes.setdefault(fingerprint, index)
         elif not self._diverged:  # Later differences may be consequences.
             self._diverged = index
@@ -117,7 +130,7 @@ class States(Rules):
             if damage := self._damage(t, node, state):
                 mechanism = "A server loaded a damaged snapshot file without noticing the damage."
                 evidence += damage
-            self.report(CAUSE, t, mechanism, evidence, self._hints)
+            self.report(CAUSE, t, mechanism, evidence, self._hints, node="")
             self._compare_parts(index)
 
     def _damage(self, t: int, node: Node, state: State) -> str:
@@ -164,7 +177,7 @@ class States(Rules):
         """The mechanism and the evidence for two different states after an entry."""
         late, other = (state, first) if state.loaded >= first.loaded else (first, state)
         than = "it had before" if other.node == late.node else f"that of {other.node}"
-        agreed = max(state.previous, first.previous) if late.loaded < index else index
+        agreed = min(self._agreed[state.node, first.node], index - 1)
         start = self._states.get(late.loaded)
         if late.loaded == index or (
             late.loaded > other.loaded and start and start.loaded == late.loaded
@@ -178,17 +191,30 @@ class States(Rules):
         evidence = f"{late.node} reached another state than {than} when it applied {entries}."
         if skipped := self._skipped(index, state, first) or self._skipped(index, first, state):
             return "A node skipped committed entries when it applied its log.", skipped
-        if late.loaded > other.loaded:
+        if late.loaded > other.loaded and index - late.loaded <= FRESH:
             return (
                 "A node that had loaded a snapshot applied entries differently from one "
                 "that had not.",
                 f"{evidence} It had {late.how}, and its fingerprint was still right then. The "
-                f"snapshot may omit something that the fingerprint does not cover.{repeats}",
+                f"snapshot may omit something that the fingerprint does not cover.{repeats}"
+                + self._between(agreed, index, late.node, other.node),
             )
         return (
-            "The state machine gave different results for the same entries.",
-            f"{evidence} No snapshot explains the difference.{repeats}",
+            "Two nodes reached different states from the same entries, so one of them has skipped "
+            "an entry or applied it differently.",
+            f"{evidence}{self._between(agreed, index, state.node, first.node)}{repeats}",
         )
+
+    def _between(self, agreed: int, index: int, *nodes: str) -> str:
+        """Sentences about the rare events of nodes while they applied some entries."""
+        words = ""
+        for node in dict.fromkeys(nodes):
+            reported = self._reported[node]
+            since = max((t for at, t in reported if at <= agreed), default=0)
+            until = max(t for at, t in reported if at == index)
+            if events := listed(self._events.during(node, since + 1, until)):
+                words += f" Meanwhile, {node} had {events}."
+        return words
 
     def _skipped(self, index: int, state: State, other: State) -> str:
         """Sentences that show that a node has left out the entries before one. May be empty."""

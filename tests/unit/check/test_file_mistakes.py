@@ -86,7 +86,7 @@ NO_MISTAKE = "No fault had damaged"
             "where it had cut",
         ),
         ([*RESET, *write("log-1", 40), entry(6)], "log-1 at byte 30", "when it installed"),
-        ([TORN], "log-1: damaged at byte 12", "in which it appended the entries 5 to 5"),
+        ([TORN], "log-1: damaged at byte 12", "in which it appended entry 5"),
         ([TORN], "log-1: damaged", "middle of a save, and had appended to log-1"),
     ],
     ids=lambda it: it if isinstance(it, str) else "",

@@ -126,7 +126,7 @@ def brief(term: int) -> list[Line]:
         (
             repeated(*BEATS3, append(0, "n1", 1, 1, 1), [{**it, "prev": 1} for it in REJECT]),
             causes.STUCK_FOLLOWER,
-            "fit its log",
+            "fits its log",
         ),
         (
             [REPAIRED, *repeated(append(0, "n1", 4, 2, 0, 4), confirm(2, "n1", 4))],
