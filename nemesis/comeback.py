@@ -106,7 +106,8 @@ class ComebackFault(SteeringFault):
         if answers:
             await self.hold(context, answers)
             context.burst(old, rng.randint(1, 6))
-            context.burst(far[0], rng.randint(0, 4))
+            # These clients send further requests before the copy of their first one arrives.
+            context.burst(far[0], rng.randint(0, 4), 3)
             await self.hops(rng.uniform(1, 3))
         minority = (old, *near)
         await self.hold(context, answers | between(minority, far) | between(far, near))

@@ -469,8 +469,8 @@ class FaultContext:
     """The packets on each link shortly before the fault. Empty if they were not counted."""
     left_s: Callable[[], float] = lambda: inf
     """How much longer the fault may wait for the system, so that the run ends in time."""
-    burst: Callable[[str, int], None] = lambda _node, _calls: None
-    """Makes a number of additional calls of the workload at a node, without waiting for them."""
+    burst: Callable[..., None] = lambda *_: None
+    """``burst(node, clients, calls=1)`` lets additional clients call a node. It does not wait."""
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""

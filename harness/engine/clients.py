@@ -290,12 +290,12 @@ class Worker:
                 task = extra_calls.create_task(self._call(session, node, call))
                 await asyncio.wait([task], timeout=wait_s)
 
-    def burst(self, node: str, calls: int) -> None:
-        """Begins a number of additional calls at a node. Does nothing once the thread has ended."""
-        for _ in range(calls):
+    def burst(self, node: str, clients: int, calls: int = 1) -> None:
+        """Lets additional clients make some calls each. Does nothing once the thread has ended."""
+        for _ in range(clients):
             # These calls overlap, so each needs its own process.
             if self._extra_calls is not None and (call := self.workload.next(self.thread)):
-                self._extra_calls.create_task(self._once(self._new_process(), node, call))
+                self._extra_calls.create_task(self._guest(self._new_process(), node, call, calls))
 
     def _new_process(self) -> int:
         self._processes += 1
@@ -329,13 +329,19 @@ class Worker:
         elif done.outcome is Outcome.FAIL:
             await asyncio.sleep(FAILURE_PAUSE_S)
 
-    async def _once(self, process: int, node: str, call: Call) -> None:
+    async def _guest(self, process: int, node: str, first: Call, calls: int) -> None:
+        """Makes calls in a row with one new client, until one of them does not succeed."""
         client = self.target.client(self.cluster, node, process)
+        call: Call | None = first
         try:
-            done = await perform(self.journal, client, process, node, call, self.timeout_s)
+            while call is not None:
+                done = await perform(self.journal, client, process, node, call, self.timeout_s)
+                self.workload.ended(call, done)
+                calls -= 1
+                continues = calls > 0 and done.outcome is Outcome.OK
+                call = self.workload.next(self.thread) if continues else None
         finally:
             await client.close()
-        self.workload.ended(call, done)
 
 
 async def perform(

@@ -62,7 +62,7 @@ class Injector:
     journal: Journal
     records: dict[str, FaultRecord] = field(default_factory=dict)
     done: bool = False
-    burst: Callable[[str, int], None] = lambda _node, _calls: None
+    burst: Callable[..., None] = lambda *_: None
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
     _begun: bool = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -15,11 +16,12 @@ from harness.core.verdict import gravest
 from harness.runs.execute import run_quietly
 from harness.runs.prepare import prepare
 from harness.target.node import Node
+from harness.target.raft import state
 from harness.target.raft.core import Raft
-from harness.target.raft.messages import Message, ReadRequest
+from harness.target.raft.messages import Message, ReadReply, ReadRequest
 from harness.target.raft.ready import LEADER
 from harness.target.requests import Pending
-from harness.target.state_machine import Result
+from harness.target.state_machine import Result, StateMachine
 from harness.target.storage import Storage
 
 
@@ -148,3 +150,57 @@ def test_two_writes_with_one_result(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(Node, "_acknowledge", answer_equal_writes)
     record = failed(tmp_path, "", "shuffle", "unique-ids", 1, "sessions=no")
     assert root_cause(record) == ids.WRONG_ANSWER and "taken for one request" in words(record)
+
+
+def test_the_first_wrong_result_in_the_order_of_the_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The violation is an acquire that succeeds, because an older token has freed the lock."""
+    refusal = StateMachine._refusal
+
+    def accept_old_tokens(self: StateMachine, op: str, key: str, argument: Any) -> str | None:
+        held, token = self.read(key) if op == "release" else (False, 0)
+        return None if held and argument < token else refusal(self, op, key, argument)
+
+    monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)
+    record = failed(tmp_path, "", "rivals", "lock", 2)
+    assert root_cause(record) == ids.WRONG_RESULT and "a “release” got a wrong" in words(record)
+
+
+def test_a_repetition_with_another_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    apply = StateMachine.apply
+
+    def forget_the_error(self: StateMachine, index: int, term: int, data: bytes) -> Result:
+        result = apply(self, index, term, data)
+        return result if result.index == index else replace(result, error=None)
+
+    monkeypatch.setattr(StateMachine, "apply", forget_the_error)
+    record = failed(tmp_path, "", "shuffle", "cas-register", 1)
+    assert "A repeated request did not get" in words(record)
+
+
+def test_a_commit_that_ignores_a_changed_key(tmp_path: Path) -> None:
+    assert "did not notice" in words(failed(tmp_path, "commit-unchecked", "kill", "rw-register", 1))
+    assert "only read this key" in words(
+        failed(tmp_path, "reads-unchecked", "clock", "list-append", 2)
+    )
+
+
+def test_a_learner_that_is_never_promoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state, "CAUGHT_UP", -1)
+    record = failed(tmp_path, "", "membership:learner", "register", 1)
+    assert "refuses a change of the members" in words(record)
+
+
+def test_a_follower_that_drops_read_indexes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    step = Raft.step
+
+    def ignore_later_answers(self: Raft, sender: str, message: Message) -> None:
+        if not (isinstance(message, ReadReply) and self.term > 1):
+            step(self, sender, message)
+
+    monkeypatch.setattr(Raft, "step", ignore_later_answers)
+    record = failed(tmp_path, "", "kill:leader", "register", 1)
+    assert "does not serve reads although" in words(record)

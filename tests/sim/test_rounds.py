@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,7 +24,7 @@ from harness.runs.execute import run_quietly
 from harness.runs.job import found_by
 from harness.runs.prepare import prepare, prepare_again
 from harness.target.raft.core import Raft
-from harness.target.raft.messages import HardState, Snapshot
+from harness.target.raft.messages import NOOP, HardState, Snapshot
 from harness.target.raft.ready import Config
 from tests.sim.net import MS, Net
 
@@ -39,7 +40,7 @@ SPEC = RunSpec(
 )
 NEW = (
     *("comeback", "deposed", "survivors", "bounce", "handover", "steady"),
-    *("unaware", "rivals", "laggard", "shuffle", "crash"),
+    *("unaware", "rivals", "laggard", "idle", "shuffle", "crash"),
 )
 
 
@@ -89,6 +90,27 @@ def test_a_run_fails_with_the_bug_and_passes_without_it(
     assert correct.ending.exit_code is ExitCode.VALID
     assert all(fault.proven for fault in correct.faults)
     assert check in found_by(run(replace(spec, bugs=(bug,)), tmp_path))
+
+
+def test_a_leader_without_an_entry_of_its_term_shows_only_without_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spec = replace(SPEC, nemeses=("idle",), workload="register", time_limit_s=8)
+    correct = run(spec, tmp_path)
+    assert correct.ending.exit_code is ExitCode.VALID
+    assert all(fault.proven for fault in correct.faults)
+    propose = Raft.propose
+
+    def omit_the_empty_entry(self: Raft, kind: int, commands: Sequence[bytes]) -> int | None:
+        is_needless = kind == NOOP and 0 < self.commit == self.log.last
+        return None if is_needless else propose(self, kind, commands)
+
+    monkeypatch.setattr(Raft, "propose", omit_the_empty_entry)
+    assert not found_by(run(replace(spec, nemeses=("partition:leader",)), tmp_path))
+    record = run(spec, tmp_path)
+    (result,) = (it for it in record.results if it.checker == "availability")
+    found = diagnose(record, result.anomalies[0])
+    assert found is not None and "no entry of its own term" in found.words
 
 
 def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:

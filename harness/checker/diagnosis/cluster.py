@@ -167,10 +167,10 @@ class Cluster:
         if leader := self.leadership(node):
             leader.snapshots.update(line["to"])
 
-    def vote(self, _t: int, node: Node, line: Fields) -> None:
+    def vote(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``vote`` line."""
         node.kept_term, node.kept_vote = line["term"], line["vote"]
-        node.files.saved(VOTED)
+        node.files.saved(t, VOTED)
 
     def file(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``file`` line."""
@@ -185,7 +185,7 @@ class Cluster:
         did = REPLACED if first <= before else "appended"
         entries = f"{did} the entries {first} to {node.log.last}"
         entries = f"{did} entry {first}" if first == node.log.last else entries
-        node.files.saved(entries if line["log"] else f"{RESET} {first - 1}")
+        node.files.saved(t, entries if line["log"] else f"{RESET} {first - 1}")
         node.files.replace_entries(first, node.log.last)
         self._note_entries(node, line["from"])
         if node.configs and node.configs[-1][0] >= line["from"]:

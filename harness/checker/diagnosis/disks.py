@@ -21,6 +21,8 @@ from harness.checker.invariants.node import SUM, DurableLog
 from harness.core import causes, findings
 from harness.core.run import RunRecord
 
+VOTE_CAUSES = (findings.VOTE_CHANGED, findings.TERM_WENT_BACK)
+
 
 class Disks(Rules):
     """A restarted node has the term, vote, snapshot and entries that it had saved.
@@ -258,12 +260,14 @@ def _unread(node: Node, log: DurableLog, cause: str) -> dict[str, str]:
                 f"While it started the time before, it had appended a record to "
                 f"{files.recovery[0]}, which may have made the entries invalid."
             )
-    elif cause in (findings.VOTE_CHANGED, findings.TERM_WENT_BACK) and (it := files.synced(VOTED)):
+    elif cause in VOTE_CAUSES and files.vote_is_unwritten:
+        return {"unwritten": "It had reported them as saved without writing to any file."}
+    elif cause in VOTE_CAUSES and (it := files.synced(VOTED)):
         name = it[0]
     else:
         return {}
     unread = (
-        f"It had written this save to {name} and synced it, and the file is still there. So the "
-        "record is wrong, or the recovery does not use it."
+        f"For this save, it had appended to {name} and synced it, and the file is still there. So "
+        "it wrote wrong or incomplete records, or the recovery does not use them."
     )
     return {"unread": unread, **hints}

@@ -27,6 +27,8 @@ class Elections(Rules):
         """(term, candidate) → the sender of each vote that it has received."""
         self._others: defaultdict[tuple[int, str], dict[str, set[str]]] = defaultdict(dict)
         """(term, candidate) → what else it has received as a candidate → the senders."""
+        self._pre_votes: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
+        """(term, candidate) → the sender of each pre-vote for this term."""
         self._ends: dict[tuple[int, str], tuple[int, int]] = {}
         """(term, candidate) → the end of its log."""
         self._newer: dict[str, tuple[int, str]] = {}
@@ -148,7 +150,7 @@ class Elections(Rules):
     def got_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a vote or pre-vote."""
         if line["pre"]:
-            self._note_other(node, "granted only a pre-vote", line)
+            self._pre_votes[line["term"], node.name].append(line["from"])
         elif line["term"] < node.term:
             self._note_other(node, "granted a vote of an earlier term", line)
         else:
@@ -220,6 +222,12 @@ class Elections(Rules):
             hints = hints_of(more, valid(), len(voters))
             if node.name not in voters and 2 * (len(valid()) + 1) > len(voters):
                 hints[ITSELF] = counts_itself(node)
+            # The first pre-votes have made it a candidate, so only later ones are suspect.
+            late = {*self._pre_votes[key][len(voters) // 2 :]} - valid()
+            if 2 * len(valid() | late) > len(voters):
+                hints[WEAK + "pre-vote"] = (
+                    f"It would have a majority if it counted the late pre-vote of {names(late)}."
+                )
             twice = {it for it in valid() if self._granted[key].count(it) > 1}
             if twice and 2 * (len(self._granted[key]) + 1) > len(voters):
                 hints["twice"] = f"The vote of {names(twice)} had arrived more than once."

@@ -18,6 +18,8 @@ DONE = {
 }
 RESET, REPLACED = "reset its log for the snapshot", "replaced the end of its log by"
 VOTED = "saved its term and vote"
+TOGETHER_NS = 100_000
+"""The lines of one save are at most this far apart."""
 RECENT = 3
 """The number of a server's last changes that a cause lists."""
 
@@ -72,6 +74,7 @@ class Files:
         created: each name that a new file got → the other files that existed then.
         overwritten: the files that were created again although they had been appended to.
         recovery: the files that the server appended to while it last started.
+        vote_is_unwritten: it wrote to no file before it last reported its term and vote as saved.
     """
 
     life: int = 0
@@ -82,6 +85,9 @@ class Files:
     created: dict[str, tuple[str, ...]] = field(default_factory=dict)
     overwritten: list[str] = field(default_factory=list)
     recovery: list[str] = field(default_factory=list)
+    vote_is_unwritten: bool = False
+    _reported: int | None = None
+    """When the server first reported a save after its last write."""
     _is_recovering: bool = False
     _just_removed: dict[str, File] = field(default_factory=dict)
     """The files whose removal may belong to a snapshot that is not in the trace yet."""
@@ -94,6 +100,7 @@ class Files:
         """Notes a ``file`` line."""
         did = f"{DONE[operation]} {name}"
         self.recent.append(did)
+        self._reported = None if operation in ("append", "create") else self._reported
         if name != self._appended:
             self._pass(did)
         file = self.present.setdefault(name, File())
@@ -129,13 +136,17 @@ class Files:
         if (file := self.present.get(self._appended)) and file.synced < file.size:
             file.passed = file.passed or did
 
-    def saved(self, what: str) -> None:
+    def saved(self, t: int, what: str) -> None:
         """Notes that the server has reported a save."""
+        self._reported = t if self._reported is None else self._reported
+        is_written = t - self._reported <= TOGETHER_NS
+        if what == VOTED:
+            self.vote_is_unwritten = bool(self.present) and not is_written
         self.recent.clear()
         self._has_created = False
         self._pass("reported the data as saved")
         file = self.present.get(self._appended) or self._just_removed.get(self._appended)
-        if what and file and file.writes and file.writes[-1].life == self.life:
+        if is_written and file and file.writes and file.writes[-1].life == self.life:
             file.writes[-1].saved.append(what)
 
     def replace_entries(self, first: int, last: int) -> None:

@@ -11,15 +11,22 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from harness.checker.diagnosis.cluster import Cluster
+from harness.checker.diagnosis.rule import Breach
+from harness.checker.explain.circumstances import end_of
 from harness.checker.models.registry import MODELS, parse_model
 from harness.checker.search.limits import Budget
 from harness.checker.search.objects import Judged, judge
+from harness.core import causes
 from harness.core.errors import UsageError
 from harness.core.operations import READS, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 
 SEARCH_S = 2.0
+QUOTED = 60
+WRONG_STATE = (
+    "The log was replicated correctly, but the state machine or a cache gave a wrong result."
+)
 
 
 class LogOrder:
@@ -30,6 +37,7 @@ class LogOrder:
     ) -> None:
         workload = record.plan.spec.workload if record.plan else ""
         self._model = record.model or (workload if workload in MODELS else None)
+        self._cluster = cluster
         self._operations = {it.index: it for it in operations}
         self._commits = sorted((it.t, index) for index, it in cluster.commits.items())
 
@@ -45,6 +53,37 @@ class LogOrder:
         """The first operation with a wrong result, if there is one. See :meth:`is_legal`."""
         judged = self._judge(possible)
         return self._operations[judged.culprit.index] if judged and judged.culprit else None
+
+    def describe(self, wrong: Operation, copy: int | None) -> Breach:
+        """The cause for a wrong result. ``copy`` is a later entry with the same request."""
+        index, commits = wrong.position or 0, self._cluster.commits
+        error = f" ({wrong.error})" if wrong.error else ""
+        did = f"{wrong.node} answered “{wrong.words()[:QUOTED]}”{error}"
+        mechanism = f"The log was replicated correctly, but a “{wrong.call.f}” got a wrong result."
+        evidence = f"{did}. As entry {index}, it cannot have this result.{self._last_change(wrong)}"
+        if wrong.call.f in READS:
+            mechanism = WRONG_STATE
+            evidence = f"{did} from its state after entry {index}.{self._last_change(wrong)}"
+        elif copy is not None and commits[copy].t <= end_of(wrong):
+            mechanism = "A repeated request did not get the result of its first entry."
+            evidence += f" The client had sent it again, as entry {copy}."
+        elif index in commits and (leader := commits[index].leader.node) != wrong.node:
+            evidence += f" Either the state machine is wrong, or the way back from {leader}."
+        else:
+            evidence += " This node was the leader, so the result is that of its state machine."
+        return Breach(causes.WRONG_RESULT, end_of(wrong), mechanism, evidence)
+
+    def _last_change(self, wrong: Operation) -> str:
+        changes = (
+            it
+            for it in self._operations.values()
+            if it.outcome is Outcome.OK and it.call.f not in READS and it is not wrong
+        )
+        earlier = [it for it in changes if (it.position or 0) <= (wrong.position or 0)]
+        if not earlier:
+            return ""
+        last = max(earlier, key=lambda it: it.position or 0)
+        return f" The last change was “{last.words()[:QUOTED]}”, as entry {last.position}."
 
     def _judge(self, possible: Collection[Operation]) -> Judged | None:
         known = self._operations.values()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from harness.checker.diagnosis.log_order import LogOrder
+from harness.checker.diagnosis.log_order import WRONG_STATE, LogOrder
 from harness.checker.diagnosis.requests import Requests
 from harness.checker.diagnosis.rule import STEP_NS, Breach, names
 from harness.checker.diagnosis.states import States
@@ -21,9 +21,6 @@ TWICE = (
 """Findings that occur when a request takes effect twice."""
 
 AGAIN = "The state machine did not recognise a repeated request of a session, and applied it again."
-WRONG_STATE = (
-    "The log was replicated correctly, but the state machine or a cache gave a wrong result."
-)
 
 
 class Outcomes:
@@ -258,56 +255,16 @@ class Outcomes:
 
     def _out_of_order(self) -> Iterator[Breach]:
         """A result contradicts the entries before it, whichever doubtful writes took effect."""
-        requests = self._requests
-        again = [it for it in self._repeated() if self._states.changed_by(it[3]) is not False]
-        possible = [it[0] for it in again]
-        if any(
-            answers[-1][2]["definite"] and not answers[-1][2]["index"] and it in requests.indexes
-            for it, answers in requests.answers.items()
-        ) or (self._culprit and self._has_stray_entry(self._culprit)):
+        requests, repeated = self._requests, [*self._repeated()]
+        possible = [it[0] for it in repeated if self._states.changed_by(it[3]) is not False]
+        last = ((it, answers[-1][2]) for it, answers in requests.answers.items())
+        refused = (it for it, answer in last if answer["definite"] and not answer["index"])
+        is_stray = self._culprit is not None and self._has_stray_entry(self._culprit)
+        if is_stray or not requests.indexes.keys().isdisjoint(refused):
             possible += [it for it in self._changes if it.outcome is not Outcome.INFO]
-        wrong = self._order.first_wrong(possible)
-        if wrong is None:
-            return
-        position, f = wrong.position or 0, wrong.call.f
-        earlier = [it for it in self._changes if it.outcome is Outcome.OK and it is not wrong]
-        last = max(
-            (
-                it
-                for it in earlier
-                if it.call.key == wrong.call.key and (it.position or 0) <= position
-            ),
-            key=lambda it: it.position or 0,
-            default=None,
-        )
-        before = (
-            f" The last change was “{last.words()[:60]}”, entry {last.position}." if last else ""
-        )
-        did = f"{wrong.node} answered “{wrong.words()[:60]}”" + f" ({wrong.error})" * bool(
-            wrong.error
-        )
-        mechanism = (
-            f"The log was replicated correctly, but the state machine gave “{f}” a wrong result."
-        )
-        evidence = f"{did}. As entry {position}, it cannot have this result.{before}"
-        copies = [it[3] for it in self._repeated() if it[0] is wrong and it[2] == position]
-        leader = self._cluster.leaders.get(self._cluster.committed_term(position) or 0)
-        if f in READS:
-            mechanism = WRONG_STATE
-            evidence = f"{did} from its state after entry {position}.{before}"
-        elif (
-            copies and requests.has_sessions and self._cluster.commits[copies[0]].t <= end_of(wrong)
-        ):
-            mechanism = "A repeated request did not get the result of its first entry."
-            evidence = (
-                f"{did}. The request is entry {position}, where it cannot have this result, and "
-                f"was sent again as entry {copies[0]}."
-            )
-        elif leader and leader.node != wrong.node:
-            evidence += (
-                f" The result came from {leader.node}, and may also have changed on its way."
-            )
-        yield Breach(causes.WRONG_RESULT, end_of(wrong), mechanism, evidence)
+        if wrong := self._order.first_wrong(possible):
+            copies = (it[3] for it in repeated if it[0] is wrong and it[2] == wrong.position)
+            yield self._order.describe(wrong, next(copies, None) if requests.has_sessions else None)
 
     def _computed(self) -> Iterator[Breach]:
         """All writes to the key are in the log once, and the node had applied them."""

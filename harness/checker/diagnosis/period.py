@@ -8,16 +8,18 @@ from typing import NamedTuple
 
 from harness.checker.checks.healthy_majority import Window, windows
 from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.files import TOGETHER_NS
 from harness.checker.diagnosis.rule import Rules, names
 from harness.core.run import RunRecord
 
 SEVERAL = 3
 """A step must have failed this often, because a fault can explain single failures."""
 
+WITH_ENTRIES = "entries"
+"""Stands for the kind of appends that are no mere heartbeats."""
+
 ANSWERS = ("append-ok", "append-no", "snapshot-ok")
 """The kinds of messages with which a follower answers its leader."""
-
-TOGETHER_NS = 100_000
 
 
 class Indexes(NamedTuple):
@@ -58,6 +60,8 @@ class Period(Rules):
         """Notes a message."""
         for receiver in line.get("to", ()):
             self._last[node.name, receiver, line["kind"]] = line
+            if line.get("entries"):
+                self._last[node.name, receiver, WITH_ENTRIES] = line
         if t >= self.since_ns:
             self._begin()
             self._lines[node.name, "to" if "to" in line else "from", line["kind"]].append(line)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from statistics import median
 
 from harness.checker.diagnosis.cluster import Node
-from harness.checker.diagnosis.period import ANSWERS, SEVERAL, Period
+from harness.checker.diagnosis.period import ANSWERS, SEVERAL, WITH_ENTRIES, Period
 from harness.checker.diagnosis.rule import STEP_NS, Why, names
 from harness.core.causes import STUCK_FOLLOWER
 
@@ -29,8 +29,8 @@ def unheard(period: Period, node: Node) -> Iterator[Why]:
         if is_lost and period.sent(node, *KINDS) and period.is_linked(sender, node):
             yield Why(
                 STUCK_FOLLOWER,
-                "Messages from one node to another do not arrive although the network works "
-                "again, so a broken connection is probably never replaced.",
+                "Messages from one node to another do not arrive although the network works, so "
+                "a broken connection is never replaced, or the messages cannot be decoded.",
                 f"{sender.name} began to send {len(sent)} messages to {node.name}, which was "
                 "running but got none of them.",
             )
@@ -197,8 +197,19 @@ def _without_entries(period: Period, leader: Node, node: Node) -> tuple[str, str
     elif node.log.last < leader.log.snapshot:
         how += f" The snapshot of {leader.name} covers the next entry that it needs."
     else:
-        how += _large(leader, node.log.last + 1)
+        how += _large(leader, node.log.last + 1) or _last_entries(period, leader, node)
     return "the leader sends it no entries", how
+
+
+def _last_entries(period: Period, leader: Node, node: Node) -> str:
+    """A sentence about the last entries that a leader has sent to a follower."""
+    last = period.last_sent(leader, WITH_ENTRIES, to=node)
+    if last is None or last["term"] != leader.term:
+        return f" {leader.name} had sent it none in this term."
+    fate = "were lost and never repeated"
+    if last["prev"] + last["entries"] <= node.log.last:
+        fate = "had arrived"
+    return f" The last ones were sent at {period.when(last)}, and {fate}."
 
 
 def _large(leader: Node, index: int) -> str:

@@ -44,6 +44,10 @@ LOG = [[1, 1, 1], [2, 4, 2]]
 DIVERGE, STATES = causes.LOGS_DIVERGE, findings.DIFFERENT_STATES_AT_ONE_INDEX
 
 
+def reject(t: int, prev: int, index: int) -> list[Line]:
+    return message(t, "n3", "n2", "append-no", term=2, prev=prev, index=index)
+
+
 def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
     more = [*confirm(53, "n1", 4), *append(55, "n1", 4, 2, 0, 4), commit(57, "n1", 4, 2)]
     assert diagnosed(tmp_path, [*FORKED, *REPAIRED, *more, boot(60, "n1", LOG)]) is None
@@ -112,6 +116,31 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
             "several",
         ),
         ([apply(50, "n3", 9)], STATES, "not committed"),
+        ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]], [5])], DIVERGE, "its log twice"),
+        ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]])], DIVERGE, "removed entries from its own"),
+        ([{**confirm(50, "n3", 4)[it], "round": 9} for it in (0, 1)], causes.OLD_LEADER, "round 9"),
+        ([*append(50, "n3", 4, 2, 0), *reject(52, 4, 0)], DIVERGE, "removed entries that agreed"),
+        (
+            [boot(48, "n3", LOG, term=2, vote="n2"), *append(50, "n3", 4, 2, 0), *reject(52, 4, 0)],
+            DIVERGE,
+            "That is its commit index",
+        ),
+        ([*append(50, "n3", 4, 2, 0, 4), commit(52, "n3", 4, 1)], DIVERGE, "the wrong index"),
+        (
+            [config(3, "n2", 0, *NODES), config(47, "n2", 4, *NODES)],
+            causes.UNSAFE_CHANGE,
+            "own entry",
+        ),
+        (
+            [boot(60, "n3", LOG, term=2, vote="n2"), role(61, "n3", "follower", 1)],
+            findings.TERM_WENT_BACK,
+            "read from its disk",
+        ),
+        (
+            [FIFTH, *append(51, "n3", 4, 2, 1), *confirm(53, "n3", 4), commit(55, "n2", 5, 2)],
+            causes.UNREPLICATED,
+            "only been sent the entry. The commit followed an answer of n3",
+        ),
     ],
     ids=lambda it: it if isinstance(it, str) else "",
 )
@@ -144,6 +173,39 @@ def test_a_configuration_that_outlives_its_entry(tmp_path: Path) -> None:
     assert found is not None
     assert found.cause == findings.DIFFERENT_VOTERS_AT_ONE_INDEX and "removed" in found.words
     assert diagnosed(tmp_path, [*lines, config(40, "n1", 1, *NODES)]) is None
+
+
+@pytest.mark.parametrize(
+    ("used", "word"),
+    [
+        ([1, NODES], "outdated configuration"),
+        ([2, NODES], "voters of a configuration changed"),
+        ([0, NODES], "did not get the configuration"),
+        ([2, NODES[:2]], None),
+    ],
+)
+def test_the_configuration_in_a_snapshot(used: object, word: str | None, tmp_path: Path) -> None:
+    lines = [*BOOTS, *elected(10, "n1", 1, "n2")]
+    for index, voters in enumerate((NODES, NODES[:2]), 1):
+        lines += [config(20 * index, "n1", index, *voters)]
+        lines += [durable(20 * index + 1, it, index, [[index, index, 1]]) for it in ("n1", "n2")]
+        lines += [commit(20 * index + 2, "n1", index, 1)]
+    lines += [{**boot(60, "n2", [], (2, 1), term=1, vote="n1"), "config": used}]
+    found = diagnosed(tmp_path, [it for it in lines if it["e"] != "message"])
+    assert found is None if word is None else found is not None and word in found.words, found
+
+
+@pytest.mark.parametrize("everywhere", [False, True])
+def test_an_event_is_named_only_if_it_is_rare(tmp_path: Path, *, everywhere: bool) -> None:
+    """n2 sends a wrong commit index just after it was asked for a transfer."""
+    times = range(SECOND, 100 * SECOND, SECOND // 10)
+    asked = {"node": "n2", "e": "operator", "request": "transfer", "about": "n3", "result": "ok"}
+    lines = [line for t in times for line in append(t, "n3", 4, 2, 0, 4 + (t == times[-1]))]
+    lines += [{**asked, "t": t - 1} for t in (times if everywhere else times[-1:])]
+    lines += [line for t in times for line in append(t + 5, "n3", 4, 2, 0, 4)[:1]]
+    found = diagnosed(tmp_path, [*FORKED, *lines])
+    assert found is not None and "had not reached" in found.words
+    assert ("Just before, n2 had begun to transfer" in found.words) is not everywhere
 
 
 def test_the_clock_error_can_explain_a_missing_vote(tmp_path: Path) -> None:
@@ -230,6 +292,37 @@ def test_a_crash_names_what_had_just_happened_and_an_id(tmp_path: Path) -> None:
     found = diagnose(run_of(tmp_path, [*FORKED, *lines]), crash)
     assert found is not None and "stepped down" in found.words
     assert "4711 is the id of a forwarded write from n3" in found.words
+
+
+def test_a_crash_in_the_standard_library_names_the_servers_own_function(tmp_path: Path) -> None:
+    log = (
+        'Traceback (most recent call last):\n  File "/a/node.py", line 3, in compact\n    load()\n'
+        '  File "/usr/lib/python3.11/json/decoder.py", line 9, in decode\nError: x\n'
+    )
+    asked = {
+        "t": 50,
+        "node": "n1",
+        "e": "operator",
+        "request": "compact",
+        "about": "",
+        "result": None,
+    }
+    record = replace(run_of(tmp_path, [*FORKED, asked]), logs={"n1": log})
+    crash = Anomaly(findings.SERVER_CRASHED, "n1 crashed.", steps=("Error: x",), at_ns=51)
+    found = diagnose(record, crash)
+    assert found is not None and "in compact (node.py)" in found.words
+    assert "handling the request “compact”" in found.words
+
+
+@pytest.mark.parametrize("starts", [False, True])
+def test_a_crash_during_a_long_fault_is_no_failed_start(tmp_path: Path, *, starts: bool) -> None:
+    log = 'Traceback (most recent call last):\n  File "/a/node.py", line 3, in tick\nError: x\n'
+    again = [boot(3 * SECOND, "n1", [[1, 3, 1]], term=2)] * starts
+    faults = (fault("C1", "churn", 1, 4, "", nodes=NODES),)
+    record = replace(run_of(tmp_path, [*FORKED, *again]), logs={"n1": log}, faults=faults)
+    crash = Anomaly(findings.SERVER_CRASHED, "n1 crashed.", steps=("Error: x",), at_ns=2 * SECOND)
+    found = diagnose(record, crash)
+    assert found is not None and ("failed at its start" in found.words) is not starts
 
 
 def test_a_save_with_indexes_out_of_order(tmp_path: Path) -> None:
