@@ -44,7 +44,7 @@ class LogOrder:
     def is_legal(self, possible: Collection[Operation] = ()) -> bool | None:
         """Whether all results are right. None if that is unknown.
 
-        Each write in ``possible`` may have taken effect once more than its answer says.
+        Each write in ``possible`` may have an extra copy in the log.
         """
         judged = self._judge(possible)
         return None if judged is None or judged.limit else judged.culprit is None
