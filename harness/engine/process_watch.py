@@ -8,7 +8,7 @@ earlier exit.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -16,6 +16,7 @@ from typing import Any, TypeVar, cast
 
 from harness.core.cluster import Cluster, ProcessState
 from harness.core.errors import HarnessError
+from harness.core.tasks import shielded
 from harness.engine.exits import Exits
 from harness.engine.last_words import log_size
 
@@ -99,10 +100,14 @@ class ProcessWatch:
         self._orders[node] += 1
         number, offset = self._orders[node], self._log_size(node)
         life = self._lives.pop(node, None)
-        act: Callable[..., Awaitable[object]] = getattr(self._real.processes, name)
+        act: Callable[..., Coroutine[Any, Any, object]] = getattr(self._real.processes, name)
+        if name in ENDS:
+            # A signal takes effect even after a cancellation. If the restart came first, it would
+            # find the server still running, and the exit would then look like a crash.
+            return await shielded(act(node, *arguments, **named))
         result = await act(node, *arguments, **named)
         # Another fault may have killed the server meanwhile.
-        if name in STARTS and self._orders[node] == number:
+        if self._orders[node] == number:
             self._lives[node] = _Life(life.log_offset if life and name == "start" else offset)
         return result
 
