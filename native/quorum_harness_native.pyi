@@ -15,7 +15,7 @@ def search(
     problem: Problem, check_budget: Callable[[], None], only: str | None = None
 ) -> tuple[list[int] | None, int | None, int, int]: ...
 def judge(
-    rows: Rows, builtin: Builtin, check_budget: Callable[[], None]
+    rows: Rows, builtin: Builtin, check_budget: Callable[[], None], first_violation: bool
 ) -> (
     tuple[
         list[

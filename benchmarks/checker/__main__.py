@@ -9,8 +9,10 @@ in addition to the loaded history. For every other engine, it has two factors: h
 the search and the whole check take than with the first engine. The factors are similar on all
 machines, but the times are not.
 
-The whole check is the time from the loaded history to the verdict, without an explanation. The
-fastest of several repetitions counts. Porcupine is measured in the same way, and its factor
+The whole check is the time from the loaded history to the verdict, without an explanation. Like
+Porcupine, the compiled core stops at the first key with a violation.
+
+The fastest of several repetitions counts. Porcupine is measured in the same way, and its factor
 compares it with our whole check. It needs Go, and may use 4 GiB of memory. Our memory is a
 lower bound, because a check can reuse memory that the reader has freed.
 

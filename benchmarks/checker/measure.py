@@ -140,7 +140,7 @@ def _least(model: Model, engine: str, limits: Limits, source: History | Path) ->
         Path("/proc/self/clear_refs").write_text("5")  # resets the peak
         before = _peak()
         began = time.perf_counter()
-        judged = judge_all(history, model, Budget(limits), engine)
+        judged = judge_all(history, model, Budget(limits), engine, complete=False)
         took = time.perf_counter() - began
         most = max(most, _peak() - before)
         verdict = _verdict(judged)

@@ -191,7 +191,12 @@ def of_form(
     if not isinstance(operations, Columns):
         return [it for it in operations if wanted(it)]
     first, _ = operations.forms()
-    return operations.view(operations.rows.like(first.rows, [bool(wanted(it)) for it in first]))
+    chosen = [bool(wanted(it)) for it in first]
+    if all(chosen):
+        return operations
+    if not any(chosen):
+        return operations[:0]
+    return operations.view(operations.rows.like(first.rows, chosen))
 
 
 def between(

@@ -213,7 +213,8 @@ def _judge_as(
     evidence = Evidence(history=history, nodes=recorded.header.nodes, model=model)
     promise = choices.promise or LINEARIZABLE
     levels: When = "never" if choices.verdict_only else "unless lost"
-    checkers = [checker or LinearizabilityCheck(promise, choices.engine, levels)]
+    usual = LinearizabilityCheck(promise, choices.engine, levels, explain=not choices.verdict_only)
+    checkers = [checker or usual]
     name = None if model is None else parse_model(model).name.partition(":")[0]
     if name == "set" and has_repeated_elements(history):
         checkers.append(DuplicateCheck())

@@ -22,7 +22,7 @@ class Choices:
 
     ``promise`` is the consistency level to check. By default, a stored run is checked for the same
     level as before, and a history for linearizability. The default ``model`` is derived from the
-    history. With ``verdict_only``, the check of a history does not look for weaker levels.
+    history. With ``verdict_only``, violations get no explanation and no weaker levels.
     """
 
     model: str | None = None

@@ -95,6 +95,7 @@ fn all(
     model: &Model,
     parts: &[Vec<u32>],
     check_budget: Arc<Py<PyAny>>,
+    first_violation: bool,
 ) -> (Vec<OnceLock<Found>>, Option<PyErr>) {
     static CORES: OnceLock<usize> = OnceLock::new();
     let found: Vec<OnceLock<Found>> = parts.iter().map(|_| OnceLock::new()).collect();
@@ -109,7 +110,9 @@ fn all(
                 checked = Instant::now();
             }
             if let Some(result) = one(table, model, rows, budget())? {
-                found[place].get_or_init(|| result);
+                if found[place].get_or_init(|| result).proof.is_err() && first_violation {
+                    next.store(parts.len(), Relaxed);
+                }
             }
         }
     };
@@ -152,7 +155,8 @@ type Part<'py> = (Bound<'py, PyAny>, Rows, Option<Verdict>);
 
 /// Checks each key of a history. Returns the key, its rows and its verdict, and the exception that
 /// has stopped the check, if there was one. A key has no verdict if its check was stopped, or if
-/// Python has to check it.
+/// Python has to check it. With `first_violation`, a violation ends the check, and only its key is
+/// returned.
 ///
 /// None if the core does not have the model, or the model not all functions.
 #[pyfunction]
@@ -161,6 +165,7 @@ pub fn judge<'py>(
     rows: &Rows,
     builtin: Builtin<'py>,
     check_budget: Py<PyAny>,
+    first_violation: bool,
 ) -> PyResult<Option<(Vec<Part<'py>>, Option<PyErr>)>> {
     let table = &*rows.table;
     let Some(model) = Model::new(builtin, table).filter(|it| it.knows(table, &rows.rows)) else {
@@ -169,7 +174,7 @@ pub fn judge<'py>(
     let check_budget = Arc::new(check_budget);
     let (parts, (found, error)) = py.detach(|| {
         let parts = by_key(table, &rows.rows);
-        let found = all(table, &model, &parts, check_budget.clone());
+        let found = all(table, &model, &parts, check_budget.clone(), first_violation);
         (parts, found)
     });
     let verdict = |it: Found| -> Verdict {
@@ -183,6 +188,10 @@ pub fn judge<'py>(
         let key = object_of(py, &table.values, table.key[part[0] as usize])?;
         Ok((key, rows.with(part), found.into_inner().map(verdict)))
     };
-    let parts = parts.into_iter().zip(found).map(part).collect::<PyResult<_>>()?;
+    let is_violated = |it: &OnceLock<Found>| it.get().is_some_and(|it| it.proof.is_err());
+    let only = found.iter().position(|it| first_violation && is_violated(it));
+    let (first, count) = only.map_or((0, parts.len()), |it| (it, 1));
+    let parts = parts.into_iter().zip(found).skip(first).take(count);
+    let parts = parts.map(part).collect::<PyResult<_>>()?;
     Ok(Some((parts, error)))
 }

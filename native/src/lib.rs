@@ -12,6 +12,7 @@ mod masks;
 mod methods;
 mod models;
 mod monitors;
+mod number_map;
 mod open_operations;
 mod problem;
 mod read;
@@ -30,7 +31,7 @@ use pyo3::prelude::*;
 
 /// The version of the interface to `harness.checker.search.native`, which must have the same
 /// number.
-const INTERFACE: u32 = 15;
+const INTERFACE: u32 = 16;
 
 /// Copies the numbers of a `harness.checker.search.problem.Problem`. Returns a ValueError if they
 /// are not consistent.

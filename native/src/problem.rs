@@ -159,14 +159,18 @@ const TICKS: u32 = 16_384;
 /// The time between two checks of the budget. A check takes Python's global lock.
 pub const CHECK_EVERY: Duration = Duration::from_millis(4);
 
-/// Computes the states after an action, from the state before it and from its class.
-pub type Transitions = Box<dyn FnMut(u32, u32) -> PyResult<Vec<u32>> + Send + Sync>;
+/// Gets the state before an action and its class. Appends the states after it to a vector.
+pub type Transitions = Box<dyn FnMut(u32, u32, &mut Vec<u32>) -> PyResult<()> + Send + Sync>;
 /// Returns an error if the search has to stop.
 pub type Budget = Box<dyn Fn() -> PyResult<()> + Send + Sync>;
 
 /// Transitions that a Python function computes. They take Python's global lock.
 pub fn python_transitions(table: Py<PyAny>) -> Transitions {
-    Box::new(move |state, cls| Python::attach(|py| table.bind(py).call1((state, cls))?.extract()))
+    Box::new(move |state, cls, after| {
+        let states: Vec<u32> = Python::attach(|py| table.bind(py).call1((state, cls))?.extract())?;
+        after.extend(states);
+        Ok(())
+    })
 }
 
 /// A budget that handles signals, and calls a Python function. It takes Python's global lock.
@@ -185,7 +189,9 @@ pub struct Context {
     transitions: Transitions,
     budget: Budget,
     classes: usize,
-    dense: Vec<Vec<Option<Next>>>,
+    /// Where the row of each state starts in `dense`, plus one. 0 if it has none yet.
+    rows: Vec<usize>,
+    dense: Vec<Option<Next>>,
     sparse: FxHashMap<(u32, u32), Next>,
     /// The successors of all entries with several: their number, followed by the states.
     many: Vec<u32>,
@@ -204,6 +210,7 @@ impl Context {
             transitions,
             budget,
             classes,
+            rows: Vec::new(),
             dense: Vec::new(),
             sparse: FxHashMap::default(),
             many: Vec::new(),
@@ -232,8 +239,8 @@ impl Context {
     #[inline]
     pub fn next(&mut self, state: u32, cls: u32) -> PyResult<Next> {
         let known = if self.classes <= MAX_DENSE_CLASSES {
-            let row = self.dense.get(state as usize);
-            row.and_then(|row| row.get(cls as usize)).copied().flatten()
+            let row = self.rows.get(state as usize).and_then(|it| it.checked_sub(1));
+            row.and_then(|row| self.dense[row + cls as usize])
         } else {
             self.sparse.get(&(state, cls)).copied()
         };
@@ -242,24 +249,27 @@ impl Context {
 
     #[cold]
     fn ask(&mut self, state: u32, cls: u32) -> PyResult<Next> {
-        let after = (self.transitions)(state, cls)?;
-        let next = match after[..] {
+        let place = self.many.len();
+        (self.transitions)(state, cls, &mut self.many)?;
+        let next = match self.many[place..] {
             [] => Next::Refused,
             [one] => Next::One(one),
-            _ => {
-                let place = self.many.len() as u32;
-                self.many.push(after.len() as u32);
-                self.many.extend(after);
-                Next::Many(place)
-            }
+            _ => Next::Many(place as u32),
         };
+        match next {
+            Next::Many(_) => self.many.insert(place, (self.many.len() - place) as u32),
+            _ => self.many.truncate(place),
+        }
         if self.classes <= MAX_DENSE_CLASSES {
-            if self.dense.len() <= state as usize {
-                self.dense.resize_with(state as usize + 1, Vec::new);
+            if self.rows.len() <= state as usize {
+                self.rows.resize(state as usize + 32, 0);
             }
-            let row = &mut self.dense[state as usize];
-            row.resize(self.classes, None);
-            row[cls as usize] = Some(next);
+            let row = &mut self.rows[state as usize];
+            if *row == 0 {
+                *row = self.dense.len() + 1;
+                self.dense.resize(self.dense.len() + self.classes, None);
+            }
+            self.dense[*row - 1 + cls as usize] = Some(next);
         } else {
             self.sparse.insert((state, cls), next);
         }

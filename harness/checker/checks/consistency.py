@@ -16,12 +16,13 @@ class LinearizabilityCheck:
     """Checks whether a history satisfies a consistency level, with the model of the workload.
 
     ``name`` is the level. ``engine`` selects the search. ``levels`` says when the check looks for
-    weaker levels.
+    weaker levels, and ``explain`` whether it explains violations.
     """
 
     name: str = LINEARIZABLE
     engine: str = "auto"
     levels: When = "unless lost"
+    explain: bool = True
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The verdict is unknown for a history without operations.
@@ -52,6 +53,7 @@ class LinearizabilityCheck:
             promise=self.name,
             levels=self.levels,
             orders=False,
+            explain=self.explain,
             losses=losses if self.name == LINEARIZABLE else None,
         )
         result = plain_result(proven)

@@ -101,6 +101,7 @@ def check(
     promise: str = LINEARIZABLE,
     levels: When = "always",
     orders: bool = True,
+    explain: bool = True,
     losses: Callable[[Sequence[Value]], Sequence[Anomaly]] | None = None,
 ) -> Linearizability:
     """Checks whether each object has a legal order of its operations that respects real time.
@@ -122,6 +123,8 @@ def check(
         levels: when to look for weaker levels. ``unless lost`` skips this if data is lost or
             wrong, because it takes long for a large collection.
         orders: whether ``witness`` has the legal orders. Otherwise it has only their keys.
+        explain: whether violations are explained. Otherwise the check may end at the first
+            violated key, and only names it. Ignored for a weaker promise.
         losses: finds the losses of the keys without a known legal order. They become the first
             anomalies. Only for the promise ``linearizable``.
 
@@ -142,8 +145,11 @@ def check(
     # A weaker promise needs time for a search of its own.
     share = 1 if promise == LINEARIZABLE else 2
     budget = Budget(limits.at_most(limits.time_s / share))
-    judged = judge_all(history, model, budget, engine)
+    explain = explain or promise != LINEARIZABLE
+    judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
+    if not explain and (bare := _unexplained(judged)):
+        return replace(_result(history, judged, bare, took, 0), history=history, model=model)
     limits = explaining(limits)
     stale = _stale_reads(judged, model) if history.timed else {}
     anomalies, partial = _explain(judged, model, limits, stale, timed=history.timed)
@@ -184,6 +190,14 @@ def check(
     assumed = {item.key: item.assumed.init for item in judged if item.assumed is not None}
     return replace(
         result, witness=witness, partial=partial, assumed=assumed, history=history, model=model
+    )
+
+
+def _unexplained(judged: Sequence[Judged]) -> tuple[Anomaly, ...]:
+    return tuple(
+        Anomaly("not linearizable", "There is no legal order.", key=cast("Value", it.key))
+        for it in judged
+        if it.culprit is not None
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import cast
 
@@ -63,6 +63,12 @@ class Violation:
     @functools.cached_property
     def _near(self) -> Excerpt | None:
         return excerpt(self.operations, self.culprit, self.model)
+
+    @functools.cached_property
+    def _observed(self) -> set[Hashable]:
+        """The values that the culprit has read. A set can have a million."""
+        action = self.model.action(self.culprit)
+        return set() if action is None else set(self.model.traffic(action).needs)
 
     def can_be_shown(self, limits: Limits) -> bool:
         """Whether no other violation comes before the culprit, at least in its neighbourhood."""
@@ -174,8 +180,7 @@ class Violation:
         model, culprit = self.model, self.culprit
         if model.traffic is no_traffic:
             return ""
-        action = model.action(culprit)
-        needs = set() if action is None else set(model.traffic(action).needs)
+        action, needs = model.action(culprit), self._observed
         before: list[Operation] = []
         for item in operations:
             known = model.action(item)

@@ -236,7 +236,8 @@ def _show_set(state: State) -> str:
 def _set_traffic(action: Action, initial: frozenset[Value]) -> Traffic:
     if action.f == "add":
         return Traffic(brings=(action.value,))
-    return Traffic(needs=tuple(_members(action.result) - initial) if _answered(action) else ())
+    members = _members(action.result) if _answered(action) else frozenset()
+    return Traffic(needs=tuple(members - initial if initial else members))
 
 
 def counter(name: str, initial: int, unmade: int) -> Model:

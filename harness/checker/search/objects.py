@@ -49,15 +49,21 @@ class Judged:
     for_any_initial: bool = False
 
 
-def judge_all(history: History, model: Model, budget: Budget, engine: str) -> list[Judged]:
+def judge_all(
+    history: History, model: Model, budget: Budget, engine: str, *, complete: bool = True
+) -> list[Judged]:
     """The verdict for each object of the history.
+
+    Unless ``complete``, the other objects may be left out as soon as one has a violation.
 
     Raises:
         UsageError: the model does not have one of the operations, or the native engine is missing.
     """
     search = ENGINES[engine]
     with gc_disabled():
-        found = _in_core(history.operations, model, budget, search)
+        # Another initial state may still explain a violation.
+        stops = not complete and model.initial_states is None
+        found = _in_core(history.operations, model, budget, search, stops=stops)
         if found is None:
             parts = partition(history, model).items()
             found = [judge(key, operations, model, budget, search) for key, operations in parts]
@@ -85,12 +91,22 @@ def judge(
 
 
 def _in_core(
-    operations: Sequence[Operation], model: Model, budget: Budget, engine: Engine
+    operations: Sequence[Operation],
+    model: Model,
+    budget: Budget,
+    engine: Engine,
+    *,
+    stops: bool = False,
 ) -> list[Judged] | None:
-    """The verdict for each key. None if the compiled core lacks the model or the values."""
+    """The verdict for each key, or only for the first violated one if the check ``stops`` there.
+
+    None if the compiled core lacks the model or the values.
+    """
     columns = as_columns(operations) if model.builtin and engine is by_native else None
-    result = None if columns is None else COMPILED.judge(columns.rows, model.builtin, budget.check)
-    if columns is None or result is None:
+    if columns is None:
+        return None
+    result = COMPILED.judge(columns.rows, model.builtin, budget.check, stops)
+    if result is None:
         return None
     parts, error = result
     if error is not None and not isinstance(error, LimitReached):

@@ -3,6 +3,7 @@
 
 use super::table::{Outcome, Table, NEVER};
 use super::values::{compared, Data, Value, NIL};
+use crate::number_map::NumberMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ pub fn by_key(table: &Table, rows: &[u32]) -> Vec<Vec<u32>> {
     for row in rows {
         let place = *places.entry(key(row)).or_insert(parts.len());
         if place == parts.len() {
-            parts.push(Vec::new());
+            parts.push(Vec::with_capacity(16));
         }
         parts[place].push(*row);
     }
@@ -58,18 +59,21 @@ pub fn delays(table: &Table, reads: &[u32], writes: &[u32]) -> Vec<(i64, i64)> {
     let (start, end) =
         (|row: &u32| table.start[*row as usize], |row: &u32| table.end[*row as usize]);
     // Value → when it was certainly there, or `NEVER` if it was written several times.
-    let mut there: FxHashMap<Value, i64> = FxHashMap::default();
+    let mut there = NumberMap::new(writes.len(), None);
     for row in writes {
         let value = match table.common(*row).f.as_str() {
             "delete" => NIL,
             _ => plain(table.written(*row)),
         };
         let ended = if end(row) == NEVER { i64::MAX } else { end(row) };
-        there.entry(value).and_modify(|it| *it = NEVER).or_insert(ended);
+        let since = there.get_mut(value);
+        *since = Some(if since.is_some() { NEVER } else { ended });
     }
-    there.entry(NIL).or_insert(-1);
+    there.get_mut(NIL).get_or_insert(-1);
     for row in reads {
-        there.entry(read(row)).and_modify(|it| *it = end(row).min(*it));
+        if let Some(since) = there.get_mut(read(row)) {
+            *since = end(row).min(*since);
+        }
     }
     let done: Vec<u32> = writes.iter().copied().filter(|it| end(it) != NEVER).collect();
     let mut earliest: Vec<i64> = done.iter().map(end).collect();
@@ -82,9 +86,9 @@ pub fn delays(table: &Table, reads: &[u32], writes: &[u32]) -> Vec<(i64, i64)> {
         while earliest.get(before).is_some_and(|it| *it < start(row)) {
             before += 1;
         }
-        let since = there.get(&read(row)).filter(|it| **it != NEVER)?;
-        (start(&done[before.checked_sub(1)?]) > *since).then(|| {
-            let later = done.partition_point(|it| start(it) <= *since);
+        let since = there.get(read(row)).filter(|it| *it != NEVER)?;
+        (start(&done[before.checked_sub(1)?]) > since).then(|| {
+            let later = done.partition_point(|it| start(it) <= since);
             (table.index[*row as usize], start(row) - earliest[later])
         })
     };

@@ -4,6 +4,7 @@ use super::steps::Action;
 use super::table::{Table, NEVER};
 use super::values::{compared, Data, Value, ValueSet};
 use super::{objects, queries};
+use crate::number_map::NumberMap;
 use pyo3::exceptions::{PyIndexError, PyValueError};
 use pyo3::prelude::*;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -101,13 +102,16 @@ impl Rows {
     /// The first row of each form, and the number of rows of each form.
     fn samples(&self) -> (Rows, Vec<usize>) {
         let mut counts = vec![0; self.table.forms.len()];
-        let form = |row: usize| self.table.form[row] as usize;
-        let first = self.filtered(|row| {
-            counts[form(row)] += 1;
-            counts[form(row)] == 1
-        });
-        let counts = first.rows.iter().map(|row| counts[form(*row as usize)]).collect();
-        (first, counts)
+        let (forms, mut first) = (&self.table.form[..], Vec::new());
+        for row in self.rows.iter() {
+            let count = &mut counts[forms[*row as usize] as usize];
+            if *count == 0 {
+                first.push(*row);
+            }
+            *count += 1;
+        }
+        let counts = first.iter().map(|row| counts[forms[*row as usize] as usize]).collect();
+        (self.with(first), counts)
     }
 
     /// The rows with the forms of those `samples` that are `wanted`.
@@ -117,7 +121,8 @@ impl Rows {
         for (row, wanted) in samples.rows.iter().zip(wanted) {
             forms[self.table.form[*row as usize] as usize] = wanted;
         }
-        Ok(self.filtered(|row| forms[self.table.form[row] as usize]))
+        let (forms, column) = (&forms[..], &self.table.form[..]);
+        Ok(self.filtered(move |row| forms[column[row] as usize]))
     }
 
     /// The rows with a number from `low` to `high` in a column.
@@ -156,9 +161,10 @@ impl Rows {
     ) -> PyResult<Option<Rows>> {
         if column == "index" {
             let wanted: FxHashSet<i64> = wanted.iter().filter_map(|it| it.extract().ok()).collect();
-            return Ok(Some(
-                self.filtered(|row| wanted.contains(&self.table.index[row]) != others),
-            ));
+            let range = *wanted.iter().min().unwrap_or(&0)..=*wanted.iter().max().unwrap_or(&0);
+            let has = |index| range.contains(index) && wanted.contains(index);
+            let indexes = &self.table.index[..];
+            return Ok(Some(self.filtered(|row| has(&indexes[row]) != others)));
         }
         let mut numbers = ValueSet::default();
         for value in &wanted {
@@ -202,8 +208,9 @@ impl Rows {
     fn unwritten(&self, changes: &Rows) -> PyResult<Rows> {
         self.same_table(changes)?;
         let (written, result) = (self.values_of("written")?, self.values_of("result")?);
-        let given: FxHashSet<Value> = changes.rows.iter().map(|it| written(*it as usize)).collect();
-        Ok(self.filtered(|row| !given.contains(&result(row))))
+        let mut given = ValueSet::default();
+        changes.rows.iter().for_each(|it| _ = given.insert(written(*it as usize)));
+        Ok(self.filtered(|row| !given.contains(result(row))))
     }
 
     /// The rows whose written value none of the rows `reads` returned: in a list if `listed`, and
@@ -228,9 +235,10 @@ impl Rows {
         self.same_table(changes)?;
         let (written, result) = (self.values_of("written")?, self.values_of("result")?);
         let (table, rows) = (&self.table, changes.rows.iter().rev().map(|it| *it as usize));
-        let mut first: FxHashMap<Value, i64> =
-            rows.map(|it| (written(it), table.start[it])).collect();
-        Ok(self.filtered(|row| first.remove(&result(row)).is_none_or(|it| it > table.end[row])))
+        let mut first = NumberMap::new(changes.rows.len(), None);
+        rows.for_each(|it| *first.get_mut(written(it)) = Some(table.start[it]));
+        let mut take = |row| first.get_mut(result(row)).take();
+        Ok(self.filtered(|row| take(row).is_none_or(|it| it > table.end[row])))
     }
 
     /// Each value in a column, with the number of its rows.

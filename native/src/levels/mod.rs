@@ -116,8 +116,8 @@ impl Levels {
     ) -> PyResult<(Option<bool>, Vec<u32>)> {
         let history = &self.history;
         let shared = self.transitions.clone();
-        let transitions = Box::new(move |state, class| {
-            shared.lock().expect("no transition has panicked")(state, class)
+        let transitions: Transitions = Box::new(move |state, class, after| {
+            shared.lock().expect("no transition has panicked")(state, class, after)
         });
         let budget = python_budget(Arc::new(check_budget));
         let mut context = Context::with(transitions, budget, history.problem.kinds.len());

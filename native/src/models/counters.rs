@@ -67,9 +67,10 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     };
     let initial = state(&mut states, model.initial_number?.into());
     let added = builder.operands();
-    let transitions = Box::new(move |before: u32, class: u32| {
+    let transitions = Box::new(move |before: u32, class: u32, after: &mut Vec<u32>| {
         let sum = states.sums[before as usize] + deltas.sums[added[class as usize] as usize];
-        Ok(vec![if before == UNSEEN { UNSEEN } else { state(&mut states, sum) }])
+        after.push(if before == UNSEEN { UNSEEN } else { state(&mut states, sum) });
+        Ok(())
     });
     Some(builder.finish(initial, UNSEEN, true, transitions))
 }

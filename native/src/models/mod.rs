@@ -14,6 +14,7 @@ use crate::history::objects::{known_value, ABSENT};
 use crate::history::table::{Common, Outcome, Table, NEVER};
 use crate::history::values::{Data, Value, NIL};
 use crate::monitors::Monitor;
+use crate::number_map::{NumberMap, FITS_IN_CACHE};
 use crate::problem::{Kind, Problem, Transitions, NONE};
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
@@ -176,7 +177,7 @@ pub struct Posed {
 
 /// For a problem that has a monitor, or whose kinds determine all transitions.
 fn no_transitions() -> Transitions {
-    Box::new(|_, _| unreachable!("the problem needs no transitions"))
+    Box::new(|_, _, _| unreachable!("the problem needs no transitions"))
 }
 
 /// The kind of an action, and its states `at` and `to`. If only the transitions define the
@@ -191,6 +192,8 @@ struct Builder<'a> {
     classes: Vec<u32>,
     shapes: Vec<Shape>,
     known: FxHashMap<Shape, u32>,
+    /// For each kind, the classes of the shapes with one operand. Empty for a short history.
+    by_operand: Vec<NumberMap<u32>>,
 }
 
 impl<'a> Builder<'a> {
@@ -198,7 +201,9 @@ impl<'a> Builder<'a> {
         let (rows, classes) = (Vec::with_capacity(most), Vec::with_capacity(most));
         let shapes = Vec::with_capacity(most.min(48));
         let known = FxHashMap::with_capacity_and_hasher(most.min(48), Default::default());
-        Builder { table, rows, idle: Vec::new(), classes, shapes, known }
+        let kinds = if most > FITS_IN_CACHE { Kind::Other as usize + 1 } else { 0 };
+        let by_operand = (0..kinds).map(|_| NumberMap::new(most, NONE)).collect();
+        Builder { table, rows, idle: Vec::new(), classes, shapes, known, by_operand }
     }
 
     /// Adds an operation, unless it does not restrict the order.
@@ -208,19 +213,24 @@ impl<'a> Builder<'a> {
         if shape.0 == Kind::Idle && returned {
             self.idle.push(row);
         } else if returned || !shape.0.observes() {
-            let class = *self.known.entry(shape).or_insert_with(|| {
+            let class = match self.by_operand.get_mut(shape.0 as usize) {
+                // Only a compare-and-set has two operands that are not `NONE`.
+                Some(classes) if shape.0 != Kind::Cas => classes.get_mut(shape.1.min(shape.2)),
+                _ => self.known.entry(shape).or_insert(NONE),
+            };
+            if *class == NONE {
+                *class = self.shapes.len() as u32;
                 self.shapes.push(shape);
-                self.shapes.len() as u32 - 1
-            });
+            }
             self.rows.push(row);
-            self.classes.push(class);
+            self.classes.push(*class);
         }
     }
 
     /// `unseen` is the state that stands for all states that no operation observes, or `NONE`.
     fn finish(self, initial: u32, unseen: u32, commutes: bool, transitions: Transitions) -> Posed {
-        let Builder { table, rows, idle, classes, shapes, known } = self;
-        drop(known);
+        let Builder { table, rows, idle, classes, shapes, known, by_operand } = self;
+        drop((known, by_operand));
         let kinds: Vec<Kind> = shapes.iter().map(|it| it.0).collect();
         let at = |it: &Shape| if matches!(it.0, Kind::Update | Kind::Other) { NONE } else { it.1 };
         let problem = Problem {

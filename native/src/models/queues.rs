@@ -55,17 +55,16 @@ impl Contents {
         state
     }
 
-    fn after_enqueue(&mut self, state: u32, value: Value) -> Vec<u32> {
+    fn after_enqueue(&mut self, state: u32, value: Value) -> u32 {
         let place = self.held(state).partition_point(|it| self.in_order || *it < value);
-        vec![self.changed(state, place, Some(value))]
+        self.changed(state, place, Some(value))
     }
 
     /// `value` is nil for an unanswered dequeue.
-    fn after_dequeue(&mut self, state: u32, value: Value) -> Vec<u32> {
+    fn after_dequeue(&mut self, state: u32, value: Value, states: &mut Vec<u32>) {
         if state == EMPTY {
-            return Vec::from_iter((value == NIL).then_some(EMPTY));
+            return states.extend((value == NIL).then_some(EMPTY));
         }
-        let mut states = Vec::new();
         for place in 0..if self.in_order { 1 } else { self.held(state).len() } {
             let held = self.held(state);
             let is_repeated = place > 0 && held[place - 1] == held[place];
@@ -73,7 +72,6 @@ impl Contents {
                 states.push(self.changed(state, place, None));
             }
         }
-        states
     }
 }
 
@@ -97,13 +95,14 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
     posed.monitor = monitors::queues::monitor(&posed.problem, &values, in_order);
     if posed.monitor.is_none() {
         let (kinds, mut contents) = (posed.problem.kinds.clone(), Contents::new(in_order));
-        posed.transitions = Box::new(move |state, class| {
+        posed.transitions = Box::new(move |state, class, after| {
             let value = values[class as usize];
-            Ok(match kinds[class as usize] {
-                Kind::Update => contents.after_enqueue(state, value),
-                Kind::Read => Vec::from_iter((state == EMPTY).then_some(EMPTY)),
-                _ => contents.after_dequeue(state, value),
-            })
+            match kinds[class as usize] {
+                Kind::Update => after.push(contents.after_enqueue(state, value)),
+                Kind::Read => after.extend((state == EMPTY).then_some(EMPTY)),
+                _ => contents.after_dequeue(state, value, after),
+            }
+            Ok(())
         });
     }
     Some(posed)

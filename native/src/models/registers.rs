@@ -3,8 +3,8 @@
 use super::{no_transitions, Builder, Effect, Model, Object, Posed};
 use crate::history::table::Table;
 use crate::history::values::{compared, Data, Value, NIL, TRUE};
+use crate::number_map::NumberMap;
 use crate::problem::{Kind, NONE};
-use rustc_hash::FxHashMap;
 
 /// The state for all values that no operation observes.
 const UNSEEN: u32 = 0;
@@ -35,14 +35,17 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
             _ => return None,
         }))
     };
-    let mut states = FxHashMap::<Value, u32>::with_capacity_and_hasher(14, Default::default());
+    let (mut states, mut last) = (NumberMap::new(rows.len(), UNSEEN), UNSEEN);
     for row in rows {
         if let Some((_, Some(seen), _)) = shape(*row)? {
-            let next = states.len() as u32 + 1;
-            states.entry(seen).or_insert(next);
+            let state = states.get_mut(seen);
+            if *state == UNSEEN {
+                last += 1;
+                *state = last;
+            }
         }
     }
-    let state = |value: Option<Value>| value.map_or(NONE, |it| *states.get(&it).unwrap_or(&UNSEEN));
+    let state = |value: Option<Value>| value.map_or(NONE, |it| states.get(it));
     let mut builder = Builder::new(table, rows.len());
     for row in rows {
         if let Some((kind, at, to)) = shape(*row)? {

@@ -37,7 +37,7 @@ impl Beginnings {
 
     /// The state after `piece` was appended. Compares only as many bytes as it has.
     fn after(&mut self, state: u32, piece: &[u8]) -> u32 {
-        if piece.is_empty() {
+        if piece.is_empty() || state == UNSEEN {
             return state;
         }
         let (places, length) = self.states[state as usize].clone();
@@ -112,9 +112,9 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
         }
         Some(states[&value])
     };
-    // The bytes of all appends, and the place of each appended value in them.
+    // The bytes of all appends, and the place of those of each class.
     let mut pieces = Vec::with_capacity(8 * rows.len());
-    let mut places = FxHashMap::with_capacity_and_hasher(rows.len() / 2, Default::default());
+    let mut places = Vec::with_capacity(rows.len().min(64));
     let mut builder = Builder::new(table, rows.len());
     for row in rows {
         let value = table.value[*row as usize];
@@ -131,19 +131,22 @@ pub fn pose(model: &Model, table: &Table, rows: &[u32]) -> Option<Posed> {
                 (old, new) if old == new => (Kind::Read, old?, NONE),
                 (old, new) => (Kind::Cas, old?, new?),
             },
-            Effect::Add => {
-                places.insert(value, piece(values, value, texts, &mut pieces)?);
-                (Kind::Update, value, NONE)
-            }
+            Effect::Add => (Kind::Update, value, NONE),
             _ => return None,
         };
         builder.add(*row, shape);
     }
+    for (kind, value, _) in &builder.shapes {
+        places.push(match kind {
+            Kind::Update => piece(values, *value, texts, &mut pieces)?,
+            _ => 0..0,
+        });
+    }
     // The core knows only the bytes of values that are in the history.
     let initial = state(Some(model.initial).filter(|it| *it != ABSENT)?)?;
-    let added = builder.operands();
-    let transitions = Box::new(move |before: u32, class: u32| {
-        Ok(vec![all.after(before, &pieces[places[&added[class as usize]].clone()])])
+    let transitions = Box::new(move |before: u32, class: u32, after: &mut Vec<u32>| {
+        after.push(all.after(before, &pieces[places[class as usize].clone()]));
+        Ok(())
     });
     Some(builder.finish(initial, UNSEEN, false, transitions))
 }

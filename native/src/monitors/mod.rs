@@ -78,7 +78,9 @@ pub fn solve(problem: &Problem, monitor: &Monitor, context: &mut Context) -> PyR
     let visited = calls.len() as u64;
     let mut hint = match decide(events.len())? {
         Ok(mut points) => {
-            points.sort_unstable();
+            points.sort_unstable_by_key(|it| {
+                u128::from(it.0) << 64 | u128::from(it.1) << 32 | u128::from(it.2)
+            });
             return Ok(Solved::legal(points.iter().map(|it| it.2).collect(), visited));
         }
         Err(hint) => hint,

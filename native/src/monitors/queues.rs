@@ -6,8 +6,8 @@
 
 use super::{Hint, Monitor, Point, Prefix, NEVER};
 use crate::history::values::{Value, NIL};
+use crate::number_map::NumberMap;
 use crate::problem::{Kind, Problem, NONE};
-use rustc_hash::FxHashMap;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
@@ -24,9 +24,9 @@ enum Role {
 pub fn monitor(problem: &Problem, values: &[Value], in_order: bool) -> Option<Monitor> {
     let actions =
         || problem.classes.iter().map(|cls| (problem.kinds[*cls as usize], values[*cls as usize]));
-    let mut enqueues = FxHashMap::with_capacity_and_hasher(values.len() / 2, Default::default());
+    let mut enqueues = NumberMap::new(values.len(), NONE);
     for (operation, (kind, value)) in (0..).zip(actions()) {
-        if kind == Kind::Update && enqueues.insert(value, operation).is_some() {
+        if kind == Kind::Update && std::mem::replace(enqueues.get_mut(value), operation) != NONE {
             return None;
         }
     }
@@ -34,7 +34,7 @@ pub fn monitor(problem: &Problem, values: &[Value], in_order: bool) -> Option<Mo
         (Kind::Update, _) => Role::Enqueue,
         (Kind::Read, _) => Role::Empty,
         (_, NIL) => Role::Unanswered,
-        (_, value) => Role::Dequeue(*enqueues.get(&value).unwrap_or(&NONE)),
+        (_, value) => Role::Dequeue(enqueues.get(value)),
     };
     let roles: Vec<Role> = actions().map(role).collect();
     let (empty, unanswered) = (roles.contains(&Role::Empty), roles.contains(&Role::Unanswered));

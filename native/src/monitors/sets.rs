@@ -5,8 +5,8 @@
 
 use super::{Monitor, Point, Prefix, NEVER};
 use crate::history::values::{Data, Value, Values};
+use crate::number_map::NumberMap;
 use crate::problem::{Kind, Problem, NONE};
-use rustc_hash::FxHashMap;
 
 struct Read {
     operation: u32,
@@ -18,8 +18,12 @@ struct Read {
 pub fn monitor(problem: &Problem, operands: &[Value], values: &Values) -> Option<Monitor> {
     let is_add = |it: &u32| problem.kinds[problem.classes[*it as usize] as usize] == Kind::Update;
     let (adds, reads): (Vec<u32>, Vec<u32>) = (0..operands.len() as u32).partition(is_add);
-    let mut known = FxHashMap::with_capacity_and_hasher(adds.len(), Default::default());
-    let add = |it: u32| (it, *known.entry(operands[it as usize]).or_insert(it));
+    let mut known = NumberMap::new(adds.len(), NONE);
+    let add = |it: u32| {
+        let first = known.get_mut(operands[it as usize]);
+        *first = it.min(*first);
+        (it, *first)
+    };
     let adds: Vec<(u32, u32)> = adds.into_iter().map(add).collect();
     // Element → the latest read that has it.
     let mut readers = vec![NONE; operands.len()];
@@ -30,7 +34,7 @@ pub fn monitor(problem: &Problem, operands: &[Value], values: &Values) -> Option
             _ => return None,
         };
         let mut elements: Option<Vec<u32>> =
-            items.iter().map(|it| known.get(it).copied()).collect();
+            items.iter().map(|it| Some(known.get(*it)).filter(|it| *it != NONE)).collect();
         if let Some(elements) = &mut elements {
             elements
                 .retain(|it| std::mem::replace(&mut readers[*it as usize], operation) != operation);

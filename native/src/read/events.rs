@@ -6,6 +6,7 @@ use super::transactions::ListText;
 use crate::history::values::{Data, Value, Values, NIL};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
+use std::ops::Range;
 
 /// How many bytes are read at once, and the length of the longest event.
 const CHUNK: usize = 1 << 18;
@@ -37,6 +38,8 @@ pub struct Event {
     pub time: Option<Number>,
     /// A list of all unusual values in the event, or nil.
     pub unusual: Value,
+    /// Where the field `value` is in the text of a map.
+    pub value_text: Range<usize>,
 }
 
 /// What comes next in a file.
@@ -174,7 +177,7 @@ fn map(scanner: &mut Scanner, names: &mut Names) -> Option<Found> {
     let (mut event, mut last) = (Event::default(), None);
     while let Some(bit) = names.next(scanner, last)? {
         scanner.blanks()?;
-        field(scanner, &mut event, bit)?;
+        field(scanner, &mut event, bit, begin)?;
         (event.fields >> bit & 1 == 0).then(|| event.fields |= 1 << bit)?;
         last = Some(bit);
     }
@@ -185,9 +188,9 @@ fn map(scanner: &mut Scanner, names: &mut Names) -> Option<Found> {
     finished(scanner, event, begin)
 }
 
-/// Reads the value of a field. `bit` is the place of its name in `names::USUAL`.
+/// Reads a field of the event at `begin`. `bit` is the place of its name in `names::USUAL`.
 #[inline(always)]
-fn field(scanner: &mut Scanner, event: &mut Event, bit: usize) -> Option<()> {
+fn field(scanner: &mut Scanner, event: &mut Event, bit: usize, begin: usize) -> Option<()> {
     match bit {
         0 if scanner.peek()?.is_ascii_digit() => {
             let number = whole_number(scanner)??;
@@ -197,7 +200,11 @@ fn field(scanner: &mut Scanner, event: &mut Event, bit: usize) -> Option<()> {
         1 => event.kind = value(scanner)?,
         2 => event.f = value(scanner)?,
         3 => event.key = value(scanner)?,
-        4 => event.value = argument(scanner)?,
+        4 => {
+            let start = scanner.at - begin;
+            event.value = argument(scanner)?;
+            event.value_text = start..scanner.at - begin;
+        }
         5 => event.result = value(scanner)?,
         6 => event.error = value(scanner)?,
         7 => event.node = value(scanner)?,

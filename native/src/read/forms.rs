@@ -54,6 +54,26 @@ impl EventForm {
     }
 }
 
+/// The number of items that the sample keeps of a long list.
+const KEPT: usize = 16;
+
+/// The value and the text of an event with the same form, if its value is a long list of whole
+/// numbers. Python would need longer for the final reads of a large set than the core for the file.
+pub fn shortened(event: &Event, text: &[u8], values: &mut Values) -> Option<(Value, Vec<u8>)> {
+    let Data::List(items) = values.get(event.value) else { return None };
+    let number = |it: &Value| match values.get(*it) {
+        Data::Int(number) => Some(number),
+        _ => None,
+    };
+    let is_plain = items.len() > KEPT && items.iter().all(|it| number(it).is_some());
+    (is_plain && event.result == NIL).then_some(())?;
+    let (kept, place) = (items[..KEPT].to_vec(), &event.value_text);
+    let bracket = place.start + text[place.clone()].iter().position(|it| b"[({".contains(it))?;
+    let numbers: Vec<String> = kept.iter().filter_map(number).map(|it| it.to_string()).collect();
+    let text = [&text[..=bracket], numbers.join(",").as_bytes(), &text[place.end - 1..]].concat();
+    Some((values.add(Data::List(&kept))?, text))
+}
+
 /// The values from which an operation can get its key, its argument and its result.
 pub type Sources = [Value; 8];
 

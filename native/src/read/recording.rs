@@ -1,7 +1,7 @@
 //! The events of a file, paired into operations, and the sample that Python reads.
 
 use super::events::{Event, Events, Syntax};
-use super::forms::{sources, EventForm, OperationForm};
+use super::forms::{shortened, sources, EventForm, OperationForm};
 use super::rules;
 use super::scanner::Number;
 use crate::history::objects::object_of;
@@ -41,6 +41,8 @@ pub struct Pairs {
     pub event_forms: Vec<EventForm>,
     /// Each form, with the row of the operation that stands for it in the sample.
     pub forms: Vec<(OperationForm, u32)>,
+    /// Row → its answer in the sample, if that is shorter than the real one.
+    pub short_answers: FxHashMap<usize, Value>,
 }
 
 /// Pairs events while a file is read.
@@ -109,6 +111,15 @@ impl Pairing {
             self.unknown.insert(event.process, open.row);
         }
         if self.close(open, Some(form), is_ok, values)? {
+            // If the call had a list, the short answer could be equal to it.
+            let call = [self.pairs.key[row], self.pairs.called[row]];
+            let has_list = call.iter().any(|it| matches!(values.get(*it), Data::List(_)));
+            if let Some((answer, text)) =
+                shortened(event, text, values).filter(|_| is_ok && !has_list)
+            {
+                self.pairs.short_answers.insert(row, answer);
+                return self.keep(place, &text);
+            }
             self.keep(place, text)?;
         }
         Some(())

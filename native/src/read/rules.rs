@@ -25,7 +25,8 @@ struct Rule {
 fn learn(pairs: &Pairs, row: usize, made: &Operation, values: &mut Values) -> Option<Rule> {
     let form = pairs.forms[pairs.form[row] as usize].0;
     let call = &pairs.event_forms[form.call as usize];
-    let mut found = sources(pairs.key[row], pairs.called[row], pairs.answer[row], values);
+    let answer = pairs.short_answers.get(&row).copied().unwrap_or(pairs.answer[row]);
+    let mut found = sources(pairs.key[row], pairs.called[row], answer, values);
     for source in &mut found {
         *source = as_list(made.f.py(), *source, values)?;
     }
@@ -34,10 +35,10 @@ fn learn(pairs: &Pairs, row: usize, made: &Operation, values: &mut Values) -> Op
     let same_error = form.completion.is_none_or(|it| {
         made.error == NIL
             || [form.reason, pairs.event_forms[it as usize].error] != [NIL; 2]
-            || matches!(values.get(pairs.answer[row]), Data::Bool(_))
+            || matches!(values.get(answer), Data::Bool(_))
     });
     // A value that Python has converted or put together can be equal to a source only by chance.
-    let (key, called, answer) = (pairs.key[row], pairs.called[row], pairs.answer[row]);
+    let (key, called) = (pairs.key[row], pairs.called[row]);
     let ignores_answer = made.result == NIL && (made.key == NIL || [key, called] != [NIL; 2]);
     let is_taken_as_it_is = !values.is_unusual(key)
         && !values.is_unusual(called)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.native import COMPILED
 from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.fuzz_reader import compare, random_file
@@ -104,6 +105,19 @@ def test_random_files(tmp_path, seed):
         path.write_bytes(random_file(rng))
         compiled += compare(path, verdicts=number < 20)
     assert compiled > 20
+
+
+@pytest.mark.parametrize("brackets", ["[%s]", "#{%s}", "(%s)", "json"])
+def test_python_gets_only_the_beginning_of_a_long_list(tmp_path, brackets):
+    numbers = [*range(3000, 0, -1), 2**40]
+    if brackets == "json":
+        event = '{"process": 0, "type": "%s", "value": %s, "f": "read"}\n'
+        syntax, text = "json", event % ("invoke", "null") + event % ("ok", numbers)
+    else:
+        syntax, text = "edn", SET.replace("#{9 10 1 100}", brackets % " ".join(map(str, numbers)))
+    (path := tmp_path / "history").write_text(text)
+    assert compare(path)
+    assert len(COMPILED.Recording.read(io.BytesIO(text.encode()), syntax, b"").sample) < 500
 
 
 def test_histories_of_runs(tmp_path):
