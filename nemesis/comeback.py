@@ -21,7 +21,7 @@ from harness.core.protocols import (
     Variant,
 )
 from harness.nemesis.faults import REFUSED, let_go, until
-from harness.nemesis.rounds import ASK_S, ELECTION_S, Late, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, ELECTION_S, Late, Steering, SteeringFault, compact
 from harness.nemesis.selectors import DOWN, PAUSED, majority
 from harness.nemesis.shapes import around, between
 
@@ -29,6 +29,8 @@ POLL_S = 0.005
 TRANSFER_S = 0.3
 """How long a round waits before it asks for the transfer again."""
 CATCH_UP_S = 0.1
+RETRY_S = 0.03
+"""A client repeats a request within this time after a change of the leader."""
 KEEP_S = 1.5
 """For how long messages of one round are delivered again in the next round.
 
@@ -77,8 +79,13 @@ class ComebackFault(SteeringFault):
         if compacts and isinstance(context.target, HasCompaction):
             context.burst(new.node, rng.randint(6, 20))
             await self.hops(rng.uniform(6, 9))
-            with suppress(*REFUSED):
-                await context.target.compact(context.cluster, new.node, ASK_S)
+            await compact(context, new.node)
+        twist = rng.choice(("", "", "restart", "retries", "retries")) if self.keeps_messages else ""
+        if twist == "restart":  # Its counters begin again, below those in its late messages.
+            await self.restart_now(context, old)
+        elif twist == "retries":  # Clients repeat their requests, and send the next ones.
+            await asyncio.sleep(RETRY_S)
+            await self.hops(12)
         late = self.take(context, self.held)
         late = late if self.keeps_messages else []
         votes = self.earlier[1] if loop.time() < self.earlier[0] + KEEP_S else []
@@ -89,7 +96,7 @@ class ComebackFault(SteeringFault):
         if self.keeps_messages:
             votes = self.take(context, between(followers, (old,)))
             self.earlier = loop.time(), votes
-        if rng.random() < 0.5:
+        if rng.random() < 0.5 and not twist:
             # On real nodes, the answers that were held all along are the late ones.
             await self.hold(context, between((old,), followers) | between(voters, (old,)))
         elif self.keeps_messages:
@@ -98,6 +105,8 @@ class ComebackFault(SteeringFault):
         await self.hops(rng.uniform(0.2, 1.5))
         self.counts["late"] += sum(deliver() for deliver in late)
         await self.hops(rng.uniform(3, 8))
+        if twist == "restart" and (again := await context.leading(ASK_S)) and again.node == old:
+            await self._depose_asleep(context, rng, again, near, far)
 
     async def _cut_off(
         self, context: FaultContext, rng: Random, old: str, near: Sequence[str], far: Sequence[str]
@@ -213,7 +222,8 @@ class ComebackFault(SteeringFault):
 class DeposedFault(ComebackFault):
     """Like :class:`ComebackFault`, but the messages of the first term arrive in the second.
 
-    In some rounds, the leader is also paused until it is deposed.
+    In some rounds, the leader is also paused until it is deposed. In others, it restarts before it
+    leads again, and is then deposed a second time.
 
     On real nodes, a link cannot deliver new packets before old ones. So only the packets of the
     followers that the old leader does not need for its election arrive late.

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 from typing import Literal
@@ -22,9 +21,9 @@ from harness.core.rng import derive
 from harness.core.tasks import shielded
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
-from harness.nemesis.faults import REFUSED, Ms, stop, until
+from harness.nemesis.faults import Ms, stop, until
 from harness.nemesis.planner import Draft, Family, log_uniform
-from harness.nemesis.rounds import ASK_S, RoundsFault
+from harness.nemesis.rounds import RoundsFault, compact
 from harness.nemesis.selectors import DOWN
 
 CHANCE = 0.35
@@ -82,8 +81,7 @@ class CrashFault(RoundsFault):
                 context.burst(node, rng.randint(1, 8))
                 await asyncio.sleep(self.round_ms / 3000)
                 if isinstance(context.target, HasCompaction) and rng.random() < 0.7:
-                    with suppress(*REFUSED):
-                        await context.target.compact(context.cluster, node, ASK_S)
+                    await compact(context, node)
             self.rounds += 1
 
     async def _crash_repeatedly(self, context: FaultContext, node: str, rng: Random) -> None:

@@ -23,7 +23,7 @@ from harness.core.protocols import (
 )
 from harness.core.tasks import shielded
 from harness.nemesis.faults import REFUSED, serving, until
-from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault
+from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault, compact
 from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import around, between
 
@@ -102,8 +102,7 @@ class LaggardFault(SteeringFault):
 
     async def _compact(self, context: FaultContext, node: str) -> None:
         if isinstance(context.target, HasCompaction):
-            with suppress(*REFUSED):
-                await context.target.compact(context.cluster, node, ASK_S)
+            await compact(context, node)
             await self.hops(1)
 
     async def _lose_answers(

@@ -19,9 +19,16 @@ from harness.core.protocols import FaultContext, HasCompaction, HasMembership, N
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.membership import CHANGING, all_vote, allow_exits, membership_of, try_all_vote
-from harness.nemesis.rounds import ASK_S, POLL_S, STEERING, Steering, SteeringFault, successor
+from harness.nemesis.rounds import (
+    ASK_S,
+    POLL_S,
+    STEERING,
+    Steering,
+    SteeringFault,
+    compact,
+    successor,
+)
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import between
 
 COMMIT_S = 0.2
 """How long a round waits for a change that has a majority."""
@@ -97,7 +104,7 @@ class RivalsFault(SteeringFault):
         leaves = rng.random() < 0.25
         reach = majority(len(others)) - 1 if leaves else rng.choice((0, 0, len(near)))
         side = [old, *others[::-1][:reach], *spare]
-        await self._separate(context, side, [it for it in self.order if it not in side])
+        await self.separate(context, side, [it for it in self.order if it not in side])
         await self._change(context, rng, old, [old] if leaves else far)
         await self._compact_and_restart(context, rng, side)
         if len(others) < majority(len(others) + 1):
@@ -105,16 +112,16 @@ class RivalsFault(SteeringFault):
             return
 
         group = [*far, *near[::-1]][: majority(len(others) + 1)]
-        await self._separate(context, group)
+        await self.separate(context, group)
         new = await self.elected(context, leader, self.latency_ms / 1000)
         if new is None:
             return
         self.counts["elections"] += 1
         friends = [it for it in others if it != new.node][: len(far) - 1]
         rivals = [it for it in (old, *others) if it != new.node and it not in friends]
-        await self._separate(context, [new.node, *friends])
+        await self.separate(context, [new.node, *friends])
         await self._change(context, rng, new.node, rivals)
-        await self._separate(context, [new.node, *friends], [*rivals, *spare])
+        await self.separate(context, [new.node, *friends], [*rivals, *spare])
 
         async def rival() -> bool:
             found = await context.leading(ASK_S)
@@ -135,23 +142,18 @@ class RivalsFault(SteeringFault):
             await membership.remove_member(context.cluster, new, COMMIT_S)
             await membership.add_learner(context.cluster, new, COMMIT_S)
             await asyncio.sleep(SETTLE_S)
-            await self._separate(context, [leader.node, new, *others])
+            await self.separate(context, [leader.node, new, *others])
             await membership.promote(context.cluster, new, COMMIT_S)
         except REFUSED:
             return
         if not (await try_all_vote(context))[1]:
             return
         group = [new, outdated, *others][: majority(len(self.order))]
-        await self._separate(context, group)
+        await self.separate(context, group)
         away = [it for it in self.order if it not in group]
         self.counts["elections"] += await self.require(
             context, away, partial(successor, context, leader)
         )
-
-    async def _separate(self, context: FaultContext, *groups: Sequence[str]) -> None:
-        """Connects only the nodes within each group. Messages that were held so far are lost."""
-        self.take(context, self.held)
-        await self.hold(context, self.links.difference(*(between(it, it) for it in groups)))
 
     async def _change(
         self, context: FaultContext, rng: Random, leader: str, away: Sequence[str]
@@ -171,8 +173,7 @@ class RivalsFault(SteeringFault):
         """Lets nodes take snapshots and restart while their change is still open."""
         for node in nodes:
             if isinstance(context.target, HasCompaction) and rng.random() < 0.5:
-                with suppress(*REFUSED):
-                    await context.target.compact(context.cluster, node, ASK_S)
+                await compact(context, node)
                 await self.hops(0.5)
             if rng.random() < 0.3 and await self.kill(context, node):
                 await asyncio.sleep(rng.uniform(0, 0.03))

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
@@ -18,12 +19,12 @@ from typing import TypeVar
 from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import BARE_MAJORITY, Proof
-from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Resolved
+from harness.core.protocols import FaultContext, HasCompaction, HasLeader, NodeStatus, Resolved
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import CrashRiskFault
-from harness.nemesis.faults import Ms, let_go, state_of, stop, until, wait_to_begin
+from harness.nemesis.faults import REFUSED, Ms, let_go, state_of, stop, until, wait_to_begin
 from harness.nemesis.links import COUNTERS, grown
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
@@ -74,6 +75,13 @@ async def follows(context: FaultContext, node: str, leader: str) -> bool:
     return status is not None and status.leader == leader
 
 
+async def compact(context: FaultContext, node: str) -> None:
+    """Asks a node for a snapshot, if the target can. Ignores a refusal."""
+    if isinstance(context.target, HasCompaction):
+        with suppress(*REFUSED):
+            await context.target.compact(context.cluster, node, ASK_S)
+
+
 async def successor(context: FaultContext, of: NodeStatus) -> NodeStatus | None:
     """The leader, if it leads a later term than ``of``."""
     leader = await context.leading(ASK_S)
@@ -116,6 +124,11 @@ class RoundsFault(CrashRiskFault):
         for node in [it for it in nodes if it in self.down]:
             await let_go(context, DOWN, context.cluster.processes.start, node)
             self.down.remove(node)
+
+    async def restart_now(self, context: FaultContext, node: str) -> None:
+        """Kills a server if :meth:`kill` may, and starts it again at once."""
+        await self.kill(context, node)
+        await self.start(context, (node,))
 
     async def finish(self) -> None:
         """Waits until the current round is over."""
@@ -220,6 +233,11 @@ class SteeringFault(RoundsFault):
         if not isinstance(network, TakesHeldMessages):
             return []
         return [late for link in sorted(links) for late in network.take_held(link)]
+
+    async def separate(self, context: FaultContext, *groups: Sequence[str]) -> None:
+        """Connects only the nodes within each group. Messages that were held so far are lost."""
+        self.take(context, self.held)
+        await self.hold(context, self.links.difference(*(between(it, it) for it in groups)))
 
     async def hops(self, number: float) -> None:
         """Waits as long as this number of messages take, if each is the answer to the last one."""

@@ -24,7 +24,7 @@ from harness.runs import transaction_adequacy
 STOPPING = frozenset(
     {"kill", "pause", "power", "churn", "crash"}
     | {"comeback", "deposed", "survivors", "bounce", "handover", "steady"}
-    | {"unaware", "rivals", "laggard", "idle", "shuffle"}
+    | {"unaware", "rivals", "laggard", "idle", "stalemate", "backlog", "shuffle"}
 )
 """Faults that stop the server of each node that they hit, or cut the node off from all others."""
 

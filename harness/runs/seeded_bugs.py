@@ -62,6 +62,8 @@ MIXES: Mapping[str, Mix] = {
     "changes": Mix(("rivals",), "brutal"),
     "laggards": Mix(("laggard",), "brutal"),
     "idle": Mix(("idle",), "brutal"),
+    "stalemates": Mix(("stalemate",), "brutal"),
+    "backlogs": Mix(("backlog",), "brutal"),
     "shuffles": Mix(("shuffle",), "brutal"),
     "swarm": Mix(("all",), draws="all"),
     "transactions": Mix(("partition", "kill", "pause", "slow"), workloads=(*TRANSACTION_MODELS,)),

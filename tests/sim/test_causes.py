@@ -159,7 +159,8 @@ def test_the_first_wrong_result_in_the_order_of_the_log(
     refusal = StateMachine._refusal
 
     def accept_old_tokens(self: StateMachine, op: str, key: str, argument: Any) -> str | None:
-        held, token = self.read(key) if op == "release" else (False, 0)
+        lock: Any = self.read(key) if op == "release" else (False, 0)
+        held, token = lock
         return None if held and argument < token else refusal(self, op, key, argument)
 
     monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)

@@ -24,8 +24,9 @@ from harness.runs.execute import run_quietly
 from harness.runs.job import found_by
 from harness.runs.prepare import prepare, prepare_again
 from harness.target.raft.core import Raft
-from harness.target.raft.messages import NOOP, HardState, Snapshot
+from harness.target.raft.messages import NOOP, Append, HardState, RequestVote, Snapshot
 from harness.target.raft.ready import Config
+from harness.target.storage import Storage
 from tests.sim.net import MS, Net
 
 SPEC = RunSpec(
@@ -40,7 +41,7 @@ SPEC = RunSpec(
 )
 NEW = (
     *("comeback", "deposed", "survivors", "bounce", "handover", "steady"),
-    *("unaware", "rivals", "laggard", "idle", "shuffle", "crash"),
+    *("unaware", "rivals", "laggard", "idle", "stalemate", "backlog", "shuffle", "crash"),
 )
 
 
@@ -111,6 +112,58 @@ def test_a_leader_without_an_entry_of_its_term_shows_only_without_writes(
     (result,) = (it for it in record.results if it.checker == "availability")
     found = diagnose(record, result.anomalies[0])
     assert found is not None and "no entry of its own term" in found.words
+
+
+def ignore_old_pre_votes(monkeypatch):
+    step = Raft.step
+
+    def changed(self, sender, message):
+        if not (isinstance(message, RequestVote) and message.pre and message.term < self.term):
+            step(self, sender, message)
+
+    monkeypatch.setattr(Raft, "step", changed)
+
+
+def forget_the_ends_of_segments(monkeypatch):
+    read = Storage._read_segment
+
+    def changed(self, segment, log, *, final):
+        read(self, segment, log, final=final)
+        segment.last = 0
+
+    monkeypatch.setattr(Storage, "_read_segment", changed)
+
+
+def confirm_rounds_of_old_terms(monkeypatch):
+    step = Raft.step
+
+    def changed(self, sender, message):
+        if isinstance(message, Append) and message.term < self.term:
+            self._reject(sender, 0, 0, 0, message.round)
+        else:
+            step(self, sender, message)
+
+    monkeypatch.setattr(Raft, "step", changed)
+
+
+@pytest.mark.parametrize(
+    ("plant", "nemesis", "cause"),
+    [
+        (ignore_old_pre_votes, "stalemate", "do not tell a candidate of their newer term"),
+        (forget_the_ends_of_segments, "backlog", "no snapshot covers all its entries"),
+        (confirm_rounds_of_old_terms, "deposed", "heartbeat"),
+    ],
+)
+def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, monkeypatch):
+    spec = replace(SPEC, nemeses=(nemesis,), workload="append", options=("limits=tiny",))
+    spec = replace(spec, intensity="brutal", time_limit_s=8)
+    correct = run(spec, tmp_path)
+    assert correct.ending.exit_code is ExitCode.VALID
+    assert all(fault.proven for fault in correct.faults)
+    plant(monkeypatch)
+    record = run(spec, tmp_path)
+    found = [diagnose(record, it.anomalies[0]) for it in record.results if it.anomalies]
+    assert any(it and cause in it.words for it in found), found
 
 
 def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:

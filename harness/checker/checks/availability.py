@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from harness.checker.checks.catching_up import CatchingUp
 from harness.checker.checks.healthy_majority import Window, windows
-from harness.checker.checks.results import counted, result_of
+from harness.checker.checks.results import counted, listed, result_of
 from harness.core import findings
 from harness.core.columns import between, of_form
 from harness.core.operations import MISMATCH, READS, History, Operation, Outcome
@@ -80,7 +80,7 @@ class AvailabilityCheck:
 
 
 def _no_service(window: Window, since: int, until: int, called: Sequence[Operation]) -> Anomaly:
-    nodes = " and ".join(sorted(window.healthy))
+    nodes = listed(sorted(window.healthy))
     return _anomaly(
         findings.NO_SERVICE,
         f"No write was answered for {show_ms(until - since)}, although clients sent "

@@ -115,7 +115,8 @@ class Exits(Rules):
         if self.is_starting(node):
             return f"{words}{node.name} failed at its start. {self.start(node, quoted)}"
         if not words and (mistake := self._mistake(node, quoted)):
-            return f"{node.name} died with an error. {mistake.mechanism} {mistake.evidence}"
+            words = f"{node.name} died with an error. {mistake.mechanism} {mistake.evidence}"
+            return f"{words} {self._found.get(node.name, '')}".rstrip()
         messages = " and ".join(map(_message, self._handling[node.name][-MESSAGES:]))
         if not (words or messages):
             return ""

@@ -83,6 +83,8 @@ def words(
         others = (it for it in breaches if it.node and it is not first)
         said = " ".join((first.mechanism, first.evidence, *hints))
         events = shared([(it.node, it.t) for it in (first, *others)])
+        if "became leader" in said:
+            events = [it for it in events if "become the leader" not in it]
         hints += (it for it in events if not any(word in it and word in said for word in EVENTS))
     return " ".join((first.mechanism, f"{_when(first.t)}, {first.evidence}", *hints))
 

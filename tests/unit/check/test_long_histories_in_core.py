@@ -36,6 +36,7 @@ def test_low_and_high_numbers_and_texts_stay_different(model, unwritten):
     need_native()
     values = [kind for it in range(1_700) for kind in (it, 10**9 + it, f"v{it}")]
     random.Random(1).shuffle(values)
+    calls: list[tuple[object, ...]]
     if model == "set":
         calls = [*(("add", 0, it, None) for it in values), ("read", 0, None, (*values,))]
     else:
@@ -55,7 +56,7 @@ def test_low_and_high_numbers_and_texts_stay_different(model, unwritten):
 @pytest.mark.parametrize("keys", [3, 900])
 @pytest.mark.parametrize("violated", [(), (0,), (2,), (1, 2)])
 def test_the_verdict_is_the_same_without_an_explanation(keys, violated):
-    calls = [("write", key, 1, None) for key in range(keys)]
+    calls: list[tuple[object, ...]] = [("write", key, 1, None) for key in range(keys)]
     calls += [("read", key, None, None if key in violated else 1) for key in range(keys)]
     # Only another initial state explains the first read. The check must not end there.
     for model, first in (("register", []), ("register:initial=any", [("read", -1, None, 7)])):

@@ -2,6 +2,8 @@
 
 import asyncio
 from types import SimpleNamespace
+from typing import Any
+from unittest.mock import Mock
 
 from harness.engine.process_watch import ProcessWatch
 from harness.runtime.controls import Processes
@@ -31,13 +33,14 @@ class SlowAgent:
 
 
 def test_a_server_restarts_after_an_interrupted_kill(tmp_path):
-    agent, exits = SlowAgent(), []
+    agent: Any = SlowAgent()
+    exits = Mock()
     processes = Processes(agent, agent.spawn)
     cluster = SimpleNamespace(nodes=("n1",), processes=processes, home=lambda _: tmp_path)
-    watch = ProcessWatch(cluster, SimpleNamespace(add=lambda node, _: exits.append(node)))
+    watch = ProcessWatch(cluster, exits)
 
     async def interrupt():
-        await processes.launch("n1", None)
+        await processes.launch("n1", Mock())
         kill = asyncio.create_task(watch.cluster.processes.kill("n1"))
         await agent.asked.wait()
         kill.cancel()
@@ -48,4 +51,4 @@ def test_a_server_restarts_after_an_interrupted_kill(tmp_path):
         await watch.look()
 
     asyncio.run(interrupt())
-    assert (agent.state, exits) == ("running", [])
+    assert (agent.state, exits.add.mock_calls) == ("running", [])
