@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
+from harness.checker.diagnosis.diagnose import diagnose
 from harness.checker.explain.causes import causes, root_cause
 from harness.core import causes as ids
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
-from harness.core.verdict import gravest
+from harness.core.verdict import Anomaly, gravest
 from harness.runs.execute import run_quietly
 from harness.runs.prepare import prepare
 from harness.target.node import Node
@@ -205,3 +206,44 @@ def test_a_follower_that_drops_read_indexes(
     monkeypatch.setattr(Raft, "step", ignore_later_answers)
     record = failed(tmp_path, "", "kill:leader", "register", 1)
     assert "does not serve reads although" in words(record)
+
+
+def test_a_snapshot_that_is_removed_before_the_next_one_exists(tmp_path, monkeypatch):
+    save = Storage._save_snapshot
+
+    def remove_first(self, snapshot):
+        for name in self._named("snap-"):
+            self._files.remove(name)
+        save(self, snapshot)
+
+    monkeypatch.setattr(Storage, "_save_snapshot", remove_first)
+    record = failed(tmp_path, "", "crash:kill", "set", 2, "limits=tiny", "snapshot-entries=5")
+    assert "removes files before the snapshot that replaces them" in words(record)
+
+
+def test_a_snapshot_that_is_skipped_although_the_log_conflicts(tmp_path, monkeypatch):
+    install = Raft._on_install_snapshot
+
+    def ignore_the_term(self, sender, message):
+        term = self.log.term(message.index) or message.snapshot_term
+        install(self, sender, replace(message, snapshot_term=term))
+
+    monkeypatch.setattr(Raft, "_on_install_snapshot", ignore_the_term)
+    record = failed(tmp_path, "", "comeback,laggard", "set", 1, "snapshot-entries=5")
+    assert "instead of installing a snapshot" in words(record)
+
+
+def test_an_overlapping_append_that_is_taken_for_a_repetition(tmp_path, monkeypatch):
+    append = Raft._on_append
+
+    def confirm_all(self, sender, message):
+        if message.prev_index < self.commit:
+            end = message.prev_index + len(message.entries)
+            self._confirm(sender, max(self.commit, end), message)
+        else:
+            append(self, sender, message)
+
+    monkeypatch.setattr(Raft, "_on_append", confirm_all)
+    record = failed(tmp_path, "", "deposed,shuffle", "set", 1, "batch-entries=64")
+    found = diagnose(record, Anomaly("made up", ""))
+    assert found is not None and "began below its commit index" in found.words

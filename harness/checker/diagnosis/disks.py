@@ -197,6 +197,11 @@ class Disks(Rules):
                     f"started with {entry} after {what} of term {log.term(index - 1)}, but this "
                     f"entry follows one of term {before}."
                 )
+                if back or node.log.term(index) == term:
+                    evidence += (
+                        " It is from the node's old log, so saving or recovering the log does not "
+                        "remove the entries after a replaced one."
+                    )
             else:
                 continue
             return [(causes.LOGS_DIVERGE, mechanism, evidence)]

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from harness.checker.checks.results import listed
 from harness.checker.diagnosis.cluster import Node
-from harness.checker.diagnosis.files import REPLACED, RESET, File, Files
+from harness.checker.diagnosis.files import REPLACED, RESET, File, Files, kind_of
 
 UNUSUAL = {
     RESET: " when it installed a snapshot",
@@ -19,7 +19,6 @@ UNUSUAL = {
 }
 """Rare kinds of saves, which are hardly next to damage by chance."""
 
-_NUMBER = re.compile(r"[-_.]?[0-9].*")
 _WORD = re.compile(r"[\w.-]*\w")
 _GARBLED = re.compile(r"(?i)checksum|crc|length|ends|torn|incomplete|short|eof")
 """Words for a record that is incomplete, and not just in the wrong place."""
@@ -77,22 +76,22 @@ def losses(node: Node, *, power: bool) -> Iterator[Mistake]:
 def refusals(files: Files, error: str, *, power: bool) -> Iterator[Mistake]:
     """The mistakes that can make a server reject the files that its ``error`` names."""
     for name, others in files.created.items():
-        later = [it for it in others if it > name and _kind(it) == _kind(name)]
-        if later and _kind(name) in error:
+        later = [it for it in others if it > name and kind_of(it) == kind_of(name)]
+        if later and kind_of(name) in error:
             yield Mistake(
                 "The server gives a new file a name that sorts before those of older files.",
                 f"It had created {name} while it already had {max(later)}.",
             )
     for name in files.removed:
-        older = [it for it in files.present if it < name and _kind(it) == _kind(name)]
-        if older and _kind(name) in error:
+        older = [it for it in files.present if it < name and kind_of(it) == kind_of(name)]
+        if older and kind_of(name) in error:
             yield Mistake(
                 "The server removes files out of order, and then does not accept the gap.",
                 f"It had removed {name}, but had kept the older {max(older)}.",
             )
     known = {*files.present, *files.removed}
     for name in () if "No such file" in error else _WORD.findall(error):
-        if name not in known and name != _kind(name) and _kind(name) in map(_kind, known):
+        if name not in known and name != kind_of(name) and kind_of(name) in map(kind_of, known):
             yield Mistake(
                 "The server reads a file that it had not finished creating when it crashed, "
                 "instead of ignoring or removing it.",
@@ -149,8 +148,3 @@ def _unreadable(
         words += f" In the write before, it had {listed(before.saved)}." * borders
         when = next((it for did, it in UNUSUAL.items() if did in words), "")
         yield Mistake(f"The server cannot read what it has written itself{when}.", words)
-
-
-def _kind(name: str) -> str:
-    """The name of a file without its number."""
-    return _NUMBER.sub("", name)

@@ -6,6 +6,7 @@ reports next.
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from dataclasses import dataclass, field
 
@@ -22,6 +23,13 @@ TOGETHER_NS = 100_000
 """The lines of one save are at most this far apart."""
 RECENT = 3
 """The number of a server's last changes that a cause lists."""
+
+_NUMBER = re.compile(r"[-_.]?[0-9].*")
+
+
+def kind_of(name: str) -> str:
+    """The name of a file without its number."""
+    return _NUMBER.sub("", name)
 
 
 @dataclass(slots=True)
@@ -128,8 +136,14 @@ class Files:
 
     @property
     def unreplaced(self) -> list[str]:
-        """The files with entries that were just removed, if no new file came before."""
-        needed = {name for _, _, name in self.entries}
+        """The files that were just removed although no new file came before.
+
+        Only files with entries count, and the last file of its kind, such as the only snapshot.
+        """
+        needed, kinds = {name for _, _, name in self.entries}, {*map(kind_of, self.present)}
+        needed |= {
+            it for it in self._just_removed if it in self.created and kind_of(it) not in kinds
+        }
         return [] if self._has_created else [it for it in self._just_removed if it in needed]
 
     def _pass(self, did: str) -> None:

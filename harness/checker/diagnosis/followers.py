@@ -29,6 +29,7 @@ class Heard:
         offered: the indexes of the entries in messages that fit the follower's log.
         last: the last append.
         fitted: whether the last append fitted the follower's log.
+        overlapping: the ends of the appends that began below the follower's commit index.
         agreed: previous index of an append → the last entry up to it that the follower certainly
             shared with the leader when the append came.
     """
@@ -39,6 +40,7 @@ class Heard:
     offered: range = range(0)
     last: Fields | None = None
     fitted: bool = True
+    overlapping: set[int] = field(default_factory=set)
     agreed: dict[int, int] = field(default_factory=dict)
 
 
@@ -98,6 +100,8 @@ class Followers(Rules):
             return
         heard, end = own.terms[line["term"]], prev + line["entries"]
         heard.last, heard.commit = line, max(heard.commit, line["commit"])
+        if prev < max(node.commit, own.may_commit):
+            heard.overlapping.add(end)
         agreed = 0 if own.unsaved else self._agreed(node, line)
         heard.agreed[prev] = min(agreed, heard.agreed.get(prev, agreed))
         heard.fitted = (
@@ -162,7 +166,15 @@ class Followers(Rules):
         differs = bool(term and theirs) and term != theirs
         entries = f" Its entry {index} is of term {term}, the leader's of term {theirs}." * differs
         did = f"{node.name} committed entry {index}"
-        if self.cluster.has_messages and index > own.may_commit and heard.last is not None:
+        snapshots = {(it["index"], it["last_term"]) for it in own.step if it["kind"] == "snapshot"}
+        if differs and (index, theirs) in snapshots and node.log.term(index) == term:
+            mechanism = (
+                "A follower kept its own entries instead of installing a snapshot, although its "
+                "entry at the end of the snapshot has another term."
+            )
+            evidence = f"{did} when it got the snapshot up to this entry.{entries}"
+            self.report(causes.LOGS_DIVERGE, t, mechanism, evidence)
+        elif self.cluster.has_messages and index > own.may_commit and heard.last is not None:
             if index > heard.commit:
                 mechanism = "A follower committed more entries than its leader had allowed."
                 evidence = f"{did}, but {leader.node} had sent it a commit index of {heard.commit}."
@@ -284,6 +296,11 @@ class Followers(Rules):
                 hints["snapshot"] = "The save that it had just finished had only a snapshot."
             elif index == own.piece:
                 hints["piece"] = "That is the end of a snapshot that it had not saved yet."
+            elif index in heard.overlapping:
+                hints["overlap"] = (
+                    "That is the end of an append that began below its commit index, so it may "
+                    "have taken the whole append for a repetition."
+                )
             self.report(causes.NOT_ON_DISK, t, mechanism, f"{did}, but {has}.", hints)
         else:
             self.report(causes.LOGS_DIVERGE, t, KEPT, f"{did}, but {has}.")
