@@ -34,6 +34,11 @@ class IdleFault(SteeringFault):
     what = "clients only read while messages are lost, leaders change and servers restart"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        # The proof of the fault needs held packets. Later, the leader may be down.
+        await self.hold(context, between((leader.node,), self.order))
+        context.burst(leader.node, 2)
+        await self.hops(2)
+        await self.hold(context, ())
         await asyncio.sleep(WRITING_S)
         context.take(NO_WRITES, self.order)
         try:
@@ -65,7 +70,6 @@ class IdleFault(SteeringFault):
             case "all":
                 for name in self.order:
                     await self.kill(context, name)
-        # The proof of the fault needs held packets.
         await self.hold(context, self.held or between(self.order, (node,)))
         await asyncio.sleep(HEARTBEAT_S)
 
