@@ -18,6 +18,7 @@ from typing import cast
 from unittest.mock import patch
 
 from harness.checker import check, parse_model, verify_witness
+from harness.checker.checks.linearizability import When
 from harness.checker.checks.stale_reads import delays
 from harness.checker.models.model import (
     Action,
@@ -30,7 +31,7 @@ from harness.checker.models.model import (
     no_shape,
 )
 from harness.checker.search import native, objects
-from harness.checker.search.engines import present
+from harness.checker.search.engines import ENGINES, present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
 from harness.checker.search.problem import to_problem
@@ -535,9 +536,11 @@ def undeclared(model: Model) -> Model:
 def disagreement(history: History, model: Model) -> str | None:
     """Compares all engines with the exhaustive search. Returns the first error, or None."""
     expected = Verdict.VALID if judge(history, model) else Verdict.INVALID
-    culprits = []
-    for engine in present():
-        result = check(history, model, engine=engine, limits=Limits(time_s=inf))
+    culprits: list[int | None] = []
+    # Some engines have two names. The weaker levels do not depend on the engine.
+    for engine in {ENGINES[it]: it for it in present()}.values():
+        levels: When = "never" if culprits else "always"
+        result = check(history, model, engine=engine, limits=Limits(time_s=inf), levels=levels)
         if result.verdict is not expected:
             return f"{engine}: {result.verdict.value}, not {expected.value}: {result.reason}"
         if expected is Verdict.VALID:

@@ -301,7 +301,8 @@ class Antichain:
             tried[cls] = 0 if blind else one.free & bit
             free = (self._total & ~used if blind else one.free) & ~bit  # rule 2
             for after in problem.next(state, cls):
-                if after != state or not self._unanswered & bit:
+                # An unanswered write of the current state can still absorb other operations.
+                if after != state or free != one.free or not self._unanswered & bit:
                     yield operation, after, used | bit, free
 
     def _is_useless(self, operation: int, after: int, used: int) -> bool:

@@ -25,7 +25,7 @@ from harness.checker.search.wgl import wgl
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value
-from tests.fuzz_checker import SUBJECTS, random_history
+from tests.fuzz_checker import SUBJECTS, disagreement, random_history
 
 SEEDS = 1_000
 """The number of random histories that are tried for each broken rule.
@@ -236,6 +236,22 @@ def test_a_rule_that_few_histories_need(
     broken = mutated(monkeypatch, mutation)
     assert judge(None, operations, model, Budget(Limits()), search).witness is not None
     assert judge(None, operations, model, Budget(Limits()), broken).witness is None
+
+
+def test_an_unanswered_write_of_the_current_state_absorbs_an_update() -> None:
+    calls: list[tuple[str, Value, int, int | None, Value]] = [
+        ("append", 0, 0, 1, None),
+        ("put", (0,), 0, None, None),
+        ("append", 1, 4, 15, None),
+        ("append", 0, 8, 13, None),
+        ("read", None, 16, 22, (0, 0)),
+    ]
+    operations = tuple(
+        Operation(index, index, Call(f, None, value), outcome, start, end, result)
+        for index, (f, value, start, end, result) in enumerate(calls)
+        for outcome in (Outcome.INFO if end is None else Outcome.OK,)
+    )
+    assert disagreement(History(operations), parse_model("kv-append")) is None
 
 
 def test_the_correct_rules_pass() -> None:
