@@ -167,9 +167,9 @@ class _Order:
         return first in self._all_before[then]
 
     def demand(self, pairs: Iterable[Pair]) -> None:
-        """Adds each pair that contradicts none before it."""
+        """Adds each pair that contradicts none before it. No statement can precede itself."""
         for first, then in pairs:
-            if not self.has(first, then) and not self.has(then, first):
+            if first != then and not self.has(first, then) and not self.has(then, first):
                 self._before[then].append(first)
                 earlier = {first, *self._all_before[first]}
                 for event, before in self._all_before.items():

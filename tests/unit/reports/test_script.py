@@ -220,3 +220,10 @@ def test_keys_and_values_cannot_become_statements() -> None:
 def test_there_is_no_script_for_unknown_predicates_or_long_proofs() -> None:
     assert script_of(anomaly("G2", [[("rp", ("mod", 2, 0), ())]])) == ""
     assert script_of(anomaly("G0", [[("append", 1, it)] for it in range(40)])) == ""
+
+
+@pytest.mark.timeout(10)
+def test_an_element_that_was_read_twice_is_appended_once() -> None:
+    script = script_of(anomaly("duplicate-elements", [[("append", 1, 1)], [("r", 1, (1, 1))]]))
+    assert script.count("INSERT") == 1
+    assert "-- saw: 1,1" in script
