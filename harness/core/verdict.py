@@ -70,6 +70,17 @@ class Disk:
 
 
 @dataclass(frozen=True, slots=True)
+class Played:
+    """What happened when the harness played the SQL script of an anomaly on the database.
+
+    ``repeated`` is None if the script could not be played to a result.
+    """
+
+    repeated: bool | None
+    sentence: str
+
+
+@dataclass(frozen=True, slots=True)
 class Anomaly:
     """One violation.
 
@@ -88,6 +99,7 @@ class Anomaly:
         transactions: the transactions of the proof, if an isolation level is violated.
         cycle: the dependencies between these transactions, in the order of the cycle. Empty if the
             proof needs no cycle.
+        played: whether the database repeated it. None if the harness did not try.
     """
 
     kind: str
@@ -103,6 +115,7 @@ class Anomaly:
     disks: tuple[Disk, ...] = ()
     transactions: tuple[ShownTransaction, ...] = ()
     cycle: tuple[Dependency, ...] = ()
+    played: Played | None = None
 
 
 LINEARIZABLE = "linearizable"
