@@ -127,7 +127,9 @@ async def one_by_one(
 
 def reasons(failed: dict[str, BaseException]) -> str:
     """The exceptions as text for a report: ``n3: no answer``."""
-    return "; ".join(f"{node}: {error or type(error).__name__}" for node, error in failed.items())
+    return "; ".join(
+        f"{node}: {str(error) or type(error).__name__}" for node, error in failed.items()
+    )
 
 
 def not_back(nodes: Iterable[str], words: str = "restarted, but not serving") -> Proof:

@@ -374,7 +374,8 @@ async def _insist(
             if deadline < math.inf:
                 give_up_if_late(context, "a change of the members")
             if asyncio.get_running_loop().time() >= deadline:
-                raise EnvironmentFailure(f"members not changed: {error or 'no answer'}") from error
+                why = str(error) or "no answer"
+                raise EnvironmentFailure(f"members not changed: {why}") from error
         await asyncio.sleep(poll_s)
 
 

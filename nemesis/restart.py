@@ -172,7 +172,7 @@ class RollingFault(ServerFault):
         try:
             await (self._pause if self.pause_ms else self._restart)(context, node)
         except REFUSED as error:
-            self.trouble = f"{node}: {error or type(error).__name__}"
+            self.trouble = f"{node}: {str(error) or type(error).__name__}"
         finally:
             context.release(self.claim, (node,))
 

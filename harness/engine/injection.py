@@ -242,7 +242,8 @@ class Injector:
         except LoadOver:
             return TOO_LATE
         except (HarnessError, OSError, TimeoutError) as error:
-            return Proof(False, f"the effect could not be checked: {error or 'no answer in time'}")
+            why = str(error) or "no answer in time"
+            return Proof(False, f"the effect could not be checked: {why}")
 
     async def _end(self, fault: Fault, context: FaultContext, record: FaultRecord) -> None:
         record = replace(record, healing_ns=record.healing_ns or self.journal.now())

@@ -7,9 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.faults import FaultRecord
+from harness.core.faults import FaultRecord, Proof
+from harness.core.protocols import FaultContext
 from harness.core.tasks import shielded
 from harness.engine.injection import Injector
+from harness.nemesis.faults import reasons
 from tests.unit.engine.parts import (
     NO_CLUSTER,
     Recorder,
@@ -78,6 +80,16 @@ def test_a_check_that_fails() -> None:
         and record.took_effect.words == "the effect could not be checked: prove failed"
     )
     assert record.healed.holds
+
+
+def test_an_error_without_a_message_is_named() -> None:
+    class Silent(ScriptedFault):
+        async def prove(self, context: FaultContext) -> Proof:
+            raise TimeoutError
+
+    record, _ = inject(Silent([]))
+    assert record.took_effect.words == "the effect could not be checked: no answer in time"
+    assert reasons({"n1": TimeoutError()}) == "n1: TimeoutError"
 
 
 def test_a_cancellation_undoes_the_fault_first() -> None:
