@@ -17,13 +17,17 @@ from random import Random
 from harness.core.faults import FaultStep
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.planner import MOST_AT_ONCE, fault_time
+from harness.nemesis.selectors import minority
 
 STOP_ALL = ("kill:all", "power:all", "pause:all")
 """Faults that stop all servers. Other faults have no effect at the same time."""
 
+WITH_FOLLOWERS = "partition:leader-minority"
+"""The leader keeps as many followers as possible, so that a quorum that is too small shows."""
+
 STORIES = (
     # A leader is cut off, keeps its clients, and returns.
-    ("partition:leader", "pause:leader"),
+    (WITH_FOLLOWERS, "partition:leader", "pause:leader"),
     # A leader dies, and returns with an old log.
     ("kill:leader", "power:leader"),
     # The quorum is lost and regained.
@@ -41,14 +45,14 @@ Planner = Callable[[str, str | None], Sequence[FaultStep]]
 
 
 def combined(
-    rng: Random, variants: Mapping[str, str | None], plan: Planner, load_ns: int
+    rng: Random, variants: Mapping[str, str | None], plan: Planner, load_ns: int, nodes: int
 ) -> tuple[FaultStep, ...]:
     """The schedule of several nemeses. Each of them has at least one fault.
 
     ``variants`` has the name of each nemesis, and the variant that the user asked for.
     """
     alone = {name: plan(name, variant) for name, variant in variants.items()}
-    stories = list(_stories(variants))
+    stories = list(_stories(variants, nodes))
     first_ns, last_ns = fault_time(load_ns)
     # Twice as many periods as one nemesis has faults, so that two nemeses lose none of theirs.
     usual = min(2 * max(map(len, alone.values())), (last_ns - first_ns) // PERIOD_NS)
@@ -77,9 +81,11 @@ def combined(
     return tuple(_numbered(sorted(steps, key=lambda it: it.at_ns)))
 
 
-def _stories(variants: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
+def _stories(variants: Mapping[str, str | None], nodes: int) -> Iterator[tuple[str, str]]:
     for story in STORIES:
-        pairs = (it.partition(":")[::2] for it in story)
+        pairs = (
+            it.partition(":")[::2] for it in story if it != WITH_FOLLOWERS or minority(nodes) > 1
+        )
         allowed = [(name, it) for name, it in pairs if variants.get(name, "") in (None, it)]
         yield from allowed[:1]
 

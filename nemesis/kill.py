@@ -141,7 +141,7 @@ class Kill(Family):
             draft.duration_ns -= spread_ms * MILLISECOND
             draft.shorten(min(SECOND, draft.duration_ns), 3 * SECOND)
             gap_ms = spread_ms // (count - 1)
-        elif draft.asked is None and draft.rng.random() < 0.3:
+        elif draft.asked is None and draft.rng.random() < 0.3 and not draft.must_last:
             draft.shorten(50 * MILLISECOND, 500 * MILLISECOND)
         return {"who": draft.variant, "order": order, "gap_ms": gap_ms}
 

@@ -45,6 +45,7 @@ class Draft:
         rng: the source of every random choice.
         variant: the variant whose turn it is.
         asked: the variant that the user asked for by name, or None.
+        must_last: whether the fault must outlast a failover, because the run may have no other.
     """
 
     rng: random.Random
@@ -52,6 +53,7 @@ class Draft:
     variant: str
     asked: str | None
     duration_ns: int
+    must_last: bool = False
 
     def order(self) -> tuple[str, ...]:
         """All nodes in a random order. The fault selects its nodes in this order."""
@@ -123,7 +125,8 @@ class Family:
         turns = self.turns(rng, len(times), len(nodes), variant)
         steps = []
         for number, (window, turn) in enumerate(zip(times, turns, strict=True), start=1):
-            draft = Draft(rng, nodes, turn, variant, window.duration_ns)
+            must_last = number == 1 and intensity != "brutal"
+            draft = Draft(rng, nodes, turn, variant, window.duration_ns, must_last)
             fault = FaultSpec(self.name, self.draw(draft))
             name = f"{self.letter or self.name}{number}"
             steps.append(FaultStep(name, window.at_ns, draft.duration_ns, fault))

@@ -20,8 +20,8 @@ NAMES = ("partition", "kill", "pause", "power", "clock", "slow", "restart", "dis
 seeds = st.integers(0, 10**7)
 
 
-def schedule(nemeses, load_s, seed=1, **more):
-    spec = RunSpec(nemeses=tuple(nemeses), time_limit_s=load_s, seed=seed, nodes=3, **more)
+def schedule(nemeses, load_s, seed=1, nodes=3, **more):
+    spec = RunSpec(nemeses=tuple(nemeses), time_limit_s=load_s, seed=seed, nodes=nodes, **more)
     return make_schedule(spec, make_nemeses(spec.nemeses))
 
 
@@ -123,3 +123,24 @@ def test_a_plug_in_keeps_the_times_that_it_has_chosen():
     steps = make_schedule(replace(spec, nemeses=tuple(nemeses)), nemeses)
     assert fixed in steps
     assert not any(a.id == b.id for a, b in combinations(steps, 2))
+
+
+@pytest.mark.parametrize(
+    ("nodes", "asked", "story"),
+    [
+        (2, "partition", "partition:leader"),
+        (5, "partition", "partition:leader-minority"),
+        (7, "partition", "partition:leader-minority"),
+        (5, "partition:leader", "partition:leader"),
+    ],
+)
+def test_the_leader_is_cut_off_with_the_largest_minority(nodes, asked, story):
+    assert named(schedule([asked, "kill"], 10, nodes=nodes))[0] == story
+
+
+@pytest.mark.parametrize("nemesis", ["kill", "power"])
+def test_only_later_kills_end_during_the_election(nemesis):
+    for load_s in (4, 5, 30):
+        plans = [schedule([nemesis], load_s, seed) for seed in range(20)]
+        assert all(it[0].duration_ns >= 2 * SECOND for it in plans)
+    assert any(step.duration_ns <= SECOND // 2 for it in plans for step in it)
