@@ -125,8 +125,10 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
     scripted = record.plan is not None and record.plan.script is not None
     report = reports.build(record) if kept or not scripted else None
     if kept and report:
-        reports.write(report, record.folder)
-    story = steps.story(record, kept=kept) if report is None or scripted else final.lines(report)
+        reports.write_if_possible(report)
+    story = None
+    if scripted:
+        story = record.extras.attempt("list of steps", lambda: steps.story(record, kept=kept), None)
     return Result(
         verdict=worst(item.verdict for item in record.results),
         anomalies=tuple(it for item in record.results for it in item.anomalies),
@@ -134,7 +136,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
         results=record.results,
         faults=record.faults,
         ending=how,
-        story="\n".join(story),
+        story="\n".join(story or final.lines(reports.build(report or record))),
         digest=record.digest,
         folder=record.folder if kept else None,
         model=record.model,

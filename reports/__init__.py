@@ -14,7 +14,7 @@ from harness.reports.isolation import SCRIPT_FILE
 from harness.reports.json_output import json_line
 from harness.reports.model import Report, build
 
-__all__ = ["annotations", "build", "html", "json_line", "junit", "write"]
+__all__ = ["annotations", "build", "html", "json_line", "junit", "write", "write_if_possible"]
 
 
 def __getattr__(name: str) -> ModuleType:
@@ -40,5 +40,12 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     path = folder / "report.html"
     # The page's policy has hashes of its scripts, so line ends must not be converted.
     path.write_text(html.render(report), encoding="utf-8", newline="\n")
-    (folder / "junit.xml").write_text(junit.render(report), encoding="utf-8", newline="\n")
+    if xml := report.record.extras.attempt("file junit.xml", lambda: junit.render(report), ""):
+        (folder / "junit.xml").write_text(xml, encoding="utf-8", newline="\n")
     return path
+
+
+def write_if_possible(run: RunRecord | Report) -> None:
+    """Like :func:`write` for the run's own folder, but a full disk does not cost the verdict."""
+    report = build(run)
+    report.record.extras.attempt("report", lambda: write(report, report.record.folder), None)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
-from harness.reports.words import folder_command, run_command
+from harness.reports.words import clean, folder_command, run_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,8 @@ def _offered(record: RunRecord) -> dict[str, Command]:
     folder = record.folder.resolve() if plan and record.folder.is_symlink() else record.folder
     found = {}
     if plan is not None:
+        promise = record.check_options.get("--promise", plan.spec.promise)
+        plan = replace(plan, spec=replace(plan.spec, promise=promise))
         again = run_command(plan) if plan.follows else folder_command("replay", folder)
         words = "Repeats the faults and calls in a new cluster."
         words = "Repeats the calls." if plan.runtime == "none" else words
@@ -65,13 +69,10 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             words = "Sends more requests over a longer time."
             found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
     if record.history.operations:
-        check = folder_command("check", folder)
-        longer, words = "", "Checks the recorded operations. Starts no cluster."
-        if _needs_more_time(record):
-            longer, words = " --timeout 600", "Allows ten minutes instead of one."
-        label = f"Check the {'saved run' if plan else 'history'} again"
-        found["check"] = Command(label, f"{check}{longer}", words)
-        if outcome is RunOutcome.BROKEN and plan is not None:
+        found["check"] = _check_again(record, folder)
+        # The other commands know only the promise and the model of the stored run.
+        as_stored = plan == record.plan and "--model" not in record.check_options
+        if outcome is RunOutcome.BROKEN and plan is not None and as_stored:
             words = "Finds the fewest faults and calls that still fail."
             smaller = folder_command("shrink", folder)
             found["shrink"] = Command("Make it smaller", smaller, words)
@@ -82,6 +83,16 @@ def _offered(record: RunRecord) -> dict[str, Command]:
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)
     return found
+
+
+def _check_again(record: RunRecord, folder: Path) -> Command:
+    options, words = {**record.check_options}, "Checks the recorded operations. Starts no cluster."
+    if _needs_more_time(record):
+        minutes = max(10, round(10 * record.limits.time_s / 60))
+        options["--timeout"], words = str(60 * minutes), f"Allows {minutes} minutes."
+    flags = "".join(f" {flag} {shlex.quote(value)}" for flag, value in options.items())
+    label = f"Check the {'saved run' if record.plan else 'history'} again"
+    return Command(label, folder_command("check", folder) + clean(flags), words)
 
 
 def _needs_more_time(record: RunRecord) -> bool:

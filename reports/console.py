@@ -102,11 +102,22 @@ class Console:
 
         ``path`` is where the report is, if it is not in the run's folder.
         """
+        self.verdict(run.record if isinstance(run, Report) else run)
+        self.details(run, path)
+
+    def verdict(self, record: RunRecord) -> None:
+        """Prints the first part of the last block, which needs no explanation."""
         self.close()
-        report = build(run)
-        styles = ["", TONES[report.outcome.tone], "bold"]
-        for number, line in enumerate(["", *final.lines(report, path)]):
-            self.say(line, styles[number] if number < len(styles) else "")
+        title, *headline = final.verdict(record)
+        self.say("")
+        self.say(title, TONES[record.ending.outcome.tone])
+        for line in headline:
+            self.say(line, "bold")
+
+    def details(self, run: RunRecord | Report, path: Path | None = None) -> None:
+        """Prints the rest of the last block."""
+        for line in final.details(build(run), path):
+            self.say(line)
         self._begin()
 
     def close(self) -> None:

@@ -10,6 +10,7 @@ import textwrap
 from pathlib import Path
 
 from harness.core.outcome import RunOutcome
+from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
@@ -49,12 +50,27 @@ def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
     Only paths, commands, SQL and log lines can exceed 80 columns. ``path`` is where the report is.
     The default is the run's folder, if there is one.
     """
+    return *verdict(report.record), *details(report, path)
+
+
+def verdict(record: RunRecord) -> tuple[str, ...]:
+    """The first lines: the outcome, the exit code and the headline."""
+    how = record.ending
+    head, code = f"{how.outcome.mark} {how.outcome.title}", f"(exit code {int(how.exit_code)})"
+    return f"{head}{code:>{WIDTH - len(head)}}", *_wrapped(shorten(how.sentence))
+
+
+def details(report: Report, path: Path | None = None) -> tuple[str, ...]:
+    """The lines after the headline. The last ones say what is missing."""
+    record = report.record
+    found = record.extras.attempt("summary", lambda: _details(report, path), ())
+    missing = " ".join(record.not_shown)
+    return *found, *_wrapped(missing and f"The verdict stands. {missing}")
+
+
+def _details(report: Report, path: Path | None) -> tuple[str, ...]:
     record, example = report.record, report.counterexample
-    head = f"{report.outcome.mark} {report.outcome.title}"
-    code = f"(exit code {int(record.ending.exit_code)})"
-    out = [f"{head}{code:>{WIDTH - len(head)}}"]
-    out += _wrapped(report.headline)
-    out += _wrapped(report.level_line)
+    out = _wrapped(report.level_line)
     if report.causes:
         out += _wrapped(f"Likely cause: {' '.join(report.causes)}")
     if report.curve is not None:
@@ -63,7 +79,7 @@ def lines(report: Report, path: Path | None = None) -> tuple[str, ...]:
     if report.outcome is RunOutcome.BROKEN or (record.settings and record.settings.error):
         out += _settings(report)
     if example is not None:
-        out += ["", *_picture(example)]
+        out += ["", *record.extras.attempt("text picture", lambda: _picture(example), ())]
     elif report.anomaly is not None and not report.anomaly.transactions:
         printed = " ".join((report.headline, report.anomaly.sentence, *report.causes))
         steps = [it for it in report.anomaly.steps if it not in printed]
@@ -116,7 +132,7 @@ def _proof(proof: Proof) -> list[str]:
         out += _wrapped(words, later="    ")
     if hidden := len(proof.rows) - len(rows):
         out += _wrapped(f"The HTML report has {counted(hidden, 'more transaction')}.")
-    return out + _wrapped(proof.conclusion)
+    return out + _wrapped(proof.conclusion) + _wrapped(proof.played)
 
 
 def _of_file(proof: Proof) -> list[str]:

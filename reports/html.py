@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Sequence
-from functools import cache
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from importlib.resources import files
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -19,7 +19,7 @@ from harness.core.findings import finding
 from harness.core.operations import Operation
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
-from harness.reports import cycle, embedded, issue, lanes, logs, overview, timeline, words
+from harness.reports import cycle, embedded, final, issue, lanes, logs, overview, timeline, words
 from harness.reports.counterexample import decisive, segment_words
 from harness.reports.figures import OUTCOMES, Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
@@ -31,10 +31,19 @@ PLOTTING = "uplot.min.js"
 """The plotting library: the unchanged upstream build of uPlot 1.6.32."""
 SCRIPTS = ("data.js", "plots.js", "page.js")
 ROWS = 25
+_PLAIN = Markup(
+    '<!doctype html>\n<html lang="en"><meta charset="utf-8"><title>{}</title><pre>{}</pre></html>\n'
+)
 
 
 def render(report: Report) -> str:
-    """The page of a run."""
+    """The page of a run. If it cannot be made, a plain page with the summary of the console."""
+    record = report.record
+    whole = record.extras.attempt("full HTML report", lambda: _whole(report), "")
+    return whole or str(_PLAIN.format(report.outcome.title, "\n".join(final.lines(report))))
+
+
+def _whole(report: Report) -> str:
     record, example = report.record, report.counterexample
     marked = frozenset(report.anomaly.operations) if report.anomaly else frozenset()
     found = figures(record, report.violation_ns, marked)
@@ -52,18 +61,9 @@ def render(report: Report) -> str:
         data=Markup(embedded.data(report, found)),
         name=run_name(record),
         fault_summary=fault_summary(record).partition(": ")[::2],
-        issue=issue.text(report),
-        picture=timeline.draw(example, "ce") if example and report.drawn else None,
-        picture_beside=timeline.draw(example, "beside", context=True)
-        if example and example.context and report.drawn
-        else None,
+        issue=record.extras.attempt("text for a bug report", lambda: issue.text(report), ""),
         inside=inside,
-        picture_leaders=lanes.meanwhile(record, example.window, "leaders")
-        if example and record.history.timed
-        else None,
-        picture_inside=lanes.around(record, inside, "nodes") if inside else None,
-        picture_run=overview.draw(report, found, "run-still"),
-        picture_probability=overview.probability(report, "run-still-probability"),
+        **_pictures(report, found, inside),
         caption=_caption(report),
         promises=PROMISES,
         figures=found,
@@ -79,9 +79,50 @@ def render(report: Report) -> str:
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
         finding=finding,
         isolation=report.isolation,
-        draw_cycle=cycle.draw,
+        proofs=_proofs(report),
         level_words=LEVEL_WORDS,
     )
+
+
+def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[str, object]:
+    record, example = report.record, report.counterexample
+    drawn = example if report.drawn else None
+
+    def of(subject: str, draw: Callable[[], object]) -> object:
+        return record.extras.attempt(f"picture of the {subject}", draw, "")
+
+    return {
+        "picture": drawn and of("counterexample", lambda: timeline.draw(drawn, "ce")),
+        "picture_beside": drawn
+        and drawn.context
+        and of("other operations", lambda: timeline.draw(drawn, "beside", context=True)),
+        "picture_leaders": example
+        and record.history.timed
+        and of("leaders", lambda: lanes.meanwhile(record, example.window, "leaders")),
+        "picture_inside": inside and of("nodes", lambda: lanes.around(record, inside, "nodes")),
+        "picture_run": of("whole run", lambda: overview.draw(report, found, "run-still")),
+        "picture_probability": report.curve
+        and of("probability", lambda: overview.probability(report, "run-still-probability")),
+    }
+
+
+def _proofs(report: Report) -> dict[str, tuple[object, str]]:
+    """The picture and the script of each proof, by its name on the page.
+
+    They are made before the page, because its top says what is missing.
+    """
+    isolation, attempt = report.isolation, report.record.extras.attempt
+    if isolation is None:
+        return {}
+    named = {f"proof-{number}": it for number, it in enumerate(isolation.proofs, 1)}
+    named |= {"allowed": isolation.allowed} if isolation.allowed else {}
+    return {
+        name: (
+            attempt(f"picture of {it.anomaly.kind}", partial(cycle.draw, it, name), ""),
+            "" if it is isolation.allowed else it.script(),
+        )
+        for name, it in named.items()
+    }
 
 
 def page(template: str, scripts: Sequence[str], **values: object) -> str:

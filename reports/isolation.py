@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.core.columns import having
+from harness.core.extras import Extras
 from harness.core.faults import FaultRecord
 from harness.core.findings import finding
 from harness.core.isolation import ISOLATION_LEVELS, SESSION
@@ -44,12 +45,14 @@ class Proof:
         operations: the operations of the transactions by index.
         faults: the faults that were active while they ran.
         database: what its script is for.
+        extras: gives the script its budget.
     """
 
     anomaly: Anomaly
     operations: Mapping[int, Operation]
     faults: tuple[FaultRecord, ...]
     database: Database
+    extras: Extras = field(default_factory=Extras, compare=False)
 
     @classmethod
     def of(cls, anomaly: Anomaly, promise: str, record: RunRecord | None) -> Proof:
@@ -64,7 +67,8 @@ class Proof:
             for fault in (record.faults if record else ())
             if any(overlaps(fault, it.start, it.end or it.start) for it in found)
         )
-        return cls(anomaly, {it.index: it for it in found}, faults, database)
+        extras = record.extras if record else Extras()
+        return cls(anomaly, {it.index: it for it in found}, faults, database, extras)
 
     def about(self, transaction: ShownTransaction) -> str:
         """Who ran a transaction, and how it ended if it did not commit: ``p3 at n1, aborted``."""
@@ -116,8 +120,16 @@ class Proof:
         rows = [f"{name}{f' ({about})' * bool(about)}: {steps}" for name, about, steps in self.rows]
         return [self.heading, *rows, *self.reasons]
 
+    @property
+    def played(self) -> str:
+        """Whether the script repeated the anomaly, as a sentence. Empty if it was not played."""
+        return shorten(self.anomaly.played.sentence) if self.anomaly.played else ""
+
     def script(self) -> str:
         """The anomaly as SQL statements for several sessions. Empty if there is no such SQL."""
+        return self.extras.attempt(f"SQL script of {self.anomaly.kind}", self._script, "")
+
+    def _script(self) -> str:
         from harness.reports.script import script
 
         why = [

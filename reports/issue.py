@@ -40,6 +40,7 @@ def text(report: Report) -> str:
         "\n".join(f"    {name}: {value}" for name, value in report.settings),
         f"Cluster: {counted(len(plan.nodes), 'node')} ({plan.runtime}). Versions: {versions}.",
         script and f"To repeat it by hand:\n\n{script}",
+        proof.played if proof else "",
         f"To reproduce it with Quorum Harness:\n\n    {report.commands[0].text}",
     ]
     return "\n\n".join(clean(part, keep="\n") for part in parts if part)

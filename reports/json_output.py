@@ -6,6 +6,7 @@ import json
 from dataclasses import asdict
 
 from harness.core.explanation import Explanation
+from harness.core.extras import NOT_SHOWN
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult
@@ -22,8 +23,9 @@ def json_line(record: RunRecord) -> str:
 
     Its keys are ``verdict``, ``exit_code``, ``run``, ``seed`` (null for a recorded history),
     ``sentence``, ``checkers``, ``stats``, ``noticed`` (a violation that the live check found),
-    ``digest`` (a hash of the recorded data), ``report``, and those of :func:`context_data`. The
-    line has only ASCII characters, so values cannot control the terminal.
+    ``digest`` (a hash of the recorded data), ``report``, ``not_shown``, and those of
+    :func:`context_data`. The line has only ASCII characters, so values cannot control the
+    terminal.
     """
     counts = Counts(*record.history.outcomes())
     faults, noticed = record.faults, record.noticed
@@ -53,6 +55,7 @@ def json_line(record: RunRecord) -> str:
         "digest": record.digest or None,
         "report": None if path is None else path_words(path),
         **context_data(record),
+        NOT_SHOWN: record.not_shown,
     }
     return json.dumps(data, ensure_ascii=True)
 
@@ -88,8 +91,11 @@ def checker_data(result: CheckResult, record: RunRecord | None = None) -> dict[s
     strength = result.strength
 
     def data(anomaly: Anomaly) -> dict[str, object]:
-        proof = Proof.of(anomaly, result.checker, record) if anomaly.transactions else None
-        return _anomaly(anomaly) | (_proof(proof) if proof else {})
+        if not anomaly.transactions:
+            return _anomaly(anomaly)
+        # A correct database can give the answers of an anomaly that the promise allows.
+        script = Proof.of(anomaly, result.checker, record).script() if result.anomalies else ""
+        return _anomaly(anomaly) | _proof(anomaly, script)
 
     return {
         "verdict": result.verdict.value,
@@ -119,7 +125,7 @@ def _anomaly(anomaly: Anomaly) -> dict[str, object]:
     }
 
 
-def _proof(proof: Proof) -> dict[str, object]:
+def _proof(anomaly: Anomaly, script: str) -> dict[str, object]:
     return {
         "transactions": [
             {
@@ -129,8 +135,10 @@ def _proof(proof: Proof) -> dict[str, object]:
                 "steps": thaw(it.steps),
                 "words": list(it.words),
             }
-            for it in proof.anomaly.transactions
+            for it in anomaly.transactions
         ],
-        "cycle": [{**asdict(it), "key": _key(it.key)} for it in proof.anomaly.cycle],
-        "script": proof.script() or None,
+        "cycle": [{**asdict(it), "key": _key(it.key)} for it in anomaly.cycle],
+        "script": script or None,
+        "repeated": anomaly.played and anomaly.played.repeated,
+        "played": anomaly.played and anomaly.played.sentence,
     }

@@ -76,6 +76,7 @@ def _document(suite: ET.Element, report: Report) -> str:
             f"{clean(name)}: {LEVEL_WORDS[it]}" for name, it in report.isolation.levels.items()
         ]
     out.text = "\n".join([run_name(record), report.counts.words(), *known, ""])
+    out.text += "".join(f"{clean(words)}\n" for words in record.not_shown)
     return document(suite, record.duration_ns / 1e9 + sum(map(_seconds, record.results)))
 
 

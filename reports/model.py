@@ -178,16 +178,21 @@ def build(run: RunRecord | Report) -> Report:
     operations = run.history.operations
     during = (History(called_during(operations, [fault])) for fault in run.faults)
     proven = [fault for fault in run.faults if fault.took_effect.holds]
-    found = () if anomaly is None else (*map(clean, causes(run, anomaly)), *_needed_faults(run))
+    attempt = run.extras.attempt
+    found = attempt("likely cause", lambda: _causes(run, anomaly), ()) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
+    curve = example = None
+    if anomaly:
+        example = attempt("counterexample", lambda: counterexample_of(run, anomaly), None)
     # After a check with a weaker promise, the run may have no violation to explain.
-    curve = Curve.of(run.explanation, run, anomaly) if run.explanation and anomaly else None
+    if (when := run.explanation) and anomaly:
+        curve = attempt("probability over time", lambda: Curve.of(when, run, anomaly), None)
     return Report(
         record=run,
         headline=shorten(run.ending.sentence),
         causes=found,
-        notes=_notes(run, anomaly, found, commands),
+        notes=attempt("text below the headline", lambda: _notes(run, anomaly, found, commands), ()),
         commands=commands,
         counts=Counts(*run.history.outcomes()),
         faults=tuple(
@@ -198,12 +203,16 @@ def build(run: RunRecord | Report) -> Report:
         failed_check=failed_check,
         anomaly=anomaly,
         others=others,
-        counterexample=None if anomaly is None else counterexample_of(run, anomaly),
-        isolation=isolation_of(run),
+        counterexample=example,
+        isolation=attempt("proof by transactions", lambda: isolation_of(run), None),
         curve=curve,
         settings=settings,
         unknown_settings=unknown_settings,
     )
+
+
+def _causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
+    return *map(clean, causes(record, anomaly)), *_needed_faults(record)
 
 
 def _needed_faults(record: RunRecord) -> tuple[str, ...]:

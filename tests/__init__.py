@@ -1,0 +1,5 @@
+"""The tests. A bug in an explanation or a report must fail them, so the harness may not hide it."""
+
+import os
+
+os.environ.setdefault("HARNESS_TRACEBACK", "1")

@@ -7,11 +7,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.core.explanation import Explanation
+from harness.core.extras import NOT_SHOWN, Extras
 from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import MachineClock, uncertainty_ns
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
+from harness.core.protocols import Limits
 from harness.core.settings import Settings
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode
@@ -151,6 +153,9 @@ class RunRecord:
         traces: the trace file of each node that has one.
         origin_ns: the time in the traces at run time zero.
         settings: what the clients asked of the system. None if the harness did not ask.
+        check_options: the flags and values that ``harness check`` was given, except defaults.
+        limits: the user's limits, which also apply to :attr:`extras`.
+        missing: the extras that were left out so far. Copies of the record share them.
     """
 
     folder: Path
@@ -176,6 +181,21 @@ class RunRecord:
     traces: Mapping[str, Path] = field(default_factory=dict)
     origin_ns: int = 0
     settings: Settings | None = None
+    check_options: Mapping[str, str] = field(default_factory=dict)
+    limits: Limits = field(default_factory=Limits, compare=False)
+    missing: dict[str, str] = field(default_factory=dict, compare=False)
+
+    @property
+    def extras(self) -> Extras:
+        """Makes the causes, scripts, pictures and pages of this run, each within a budget."""
+        return Extras(self.limits, len(self.history), self.missing)
+
+    @property
+    def not_shown(self) -> tuple[str, ...]:
+        """A sentence for each extra that the checks or the reports had to leave out."""
+        figures = (result.figures.get(NOT_SHOWN) for result in self.results)
+        of_checks = (str(words) for it in figures if isinstance(it, tuple) for words in it)
+        return (*of_checks, *self.missing.values())
 
     @property
     def uncertainty_ns(self) -> int:

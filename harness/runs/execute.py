@@ -13,7 +13,7 @@ import threading
 import traceback
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -29,6 +29,7 @@ from harness.core.simulation import OwnsEventLoop
 from harness.core.verdict import CheckResult
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
+from harness.reports.words import folder_command
 from harness.runs import plugins
 from harness.runs.live_check import InlineLiveChecker, LiveChecker, isolation_level, judged_live
 from harness.runs.permission import confirm_run
@@ -51,17 +52,22 @@ def run_once(
 ) -> RunRecord:
     """Makes a run, shows it on the console, and writes its report.
 
-    ``explain`` can add information to the record before the report is written.
+    The verdict is stored and printed first. Then ``explain`` can add information to the record.
     """
-    console = Console()
-    try:
-        record = explain(run_quietly(run, out, console))
-        report = reports.build(record)
-        reports.write(report, record.folder)
+    with closing(Console()) as console:
+        record = run_quietly(run, out, console)
         console(RunEnded(record.ending, record.results, record.folder))
-        console.finish(report)
-    finally:
-        console.close()
+        console.verdict(record)
+        try:
+            record = explain(record)
+            report = reports.build(record)
+            reports.write_if_possible(report)
+            console.details(report)
+        except KeyboardInterrupt:
+            console.say(
+                f"  Interrupted. To get the report: {folder_command('report', record.folder)}"
+            )
+            return replace(record, interrupted=True)
     return record
 
 
@@ -229,6 +235,9 @@ def _judge(
             done.error, done.interrupted = error, True
         except UsageError as error:  # a check cannot read the operations of its own workload
             done.error = done.error or error
+        except Exception as error:
+            done.error = error
+            (folder.path / "crash.txt").write_text(traceback.format_exc())
     results += done.results
     return replace(
         record,

@@ -165,7 +165,10 @@ class SuiteJob(Job):
             levels = (f" Isolation: {it}." for it in kept)
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = self._needed_faults(record, tried)
-        return replace(tried, cause=root_cause(record), shape=shape, packed=pack(record.folder))
+        cause = record.extras.attempt("likely cause", lambda: root_cause(record), "")
+        sentence = " ".join((tried.sentence, *record.not_shown))
+        packed = pack(record.folder)
+        return replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
         """Shrinks a failure, and returns the kinds of faults that are enough to cause it.

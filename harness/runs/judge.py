@@ -29,6 +29,12 @@ def judge(path: Path, choices: Choices) -> Judged:
         KeyboardInterrupt: the user interrupted a check.
     """
     choices = replace(choices, limits=choices.limits.from_now())
+    judged = _judge(path, choices)
+    record = replace(judged.record, limits=choices.limits, check_options=choices.flags())
+    return replace(judged, record=record)
+
+
+def _judge(path: Path, choices: Choices) -> Judged:
     try:
         if path.is_dir():
             # A file needs none of these modules, which load slowly.

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.core.errors import UsageError
+from harness.core.extras import is_strict
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
@@ -31,6 +32,22 @@ class Choices:
     limits: Limits = field(default_factory=Limits)
     promise: str | None = None
     verdict_only: bool = False
+
+    def flags(self) -> dict[str, str]:
+        """The flags and values of a command with these choices. Defaults are left out."""
+        usual = Choices()._by_flag()
+        return {flag: it for flag, it in self._by_flag().items() if it != usual[flag]}
+
+    def _by_flag(self) -> dict[str, str]:
+        megabytes, rest = divmod(self.limits.memory_bytes, 1 << 20)
+        return {
+            "--model": self.model or "",
+            "--format": self.format,
+            "--promise": self.promise or "",
+            "--engine": self.engine,
+            "--timeout": f"{self.limits.time_s:f}".rstrip("0").rstrip("."),
+            "--memory": str(self.limits.memory_bytes) if rest else f"{megabytes}M",
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,21 +80,28 @@ def run_checks(
 
     Raises:
         UsageError: a check cannot read the history, and no other check found a violation.
+        Exception: a check has a bug, and no other check found a violation.
     """
     results: list[CheckResult] = []
-    unread: UsageError | None = None
+    failure: Exception | None = None
     for checker in checkers:
         began = time.perf_counter()
         try:
             result = checker.check(evidence, limits)
         except UsageError as error:
-            unread = unread or error
+            failure = failure or error
+        except Exception as error:
+            if is_strict():
+                raise
+            failure, words = error, f"the check has a bug ({error!r:.100})"
+            results.append(CheckResult(checker.name, Verdict.UNKNOWN, words))
+            observer(results[-1])
         else:
             took = {"check_ms": round((time.perf_counter() - began) * 1e3, 3)}
             results.append(replace(result, figures={**took, **result.figures}))
             observer(results[-1])
-    if unread is not None and worst(result.verdict for result in results) is not Verdict.INVALID:
-        raise unread
+    if failure is not None and worst(result.verdict for result in results) is not Verdict.INVALID:
+        raise failure
     return tuple(results)
 
 

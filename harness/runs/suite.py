@@ -217,7 +217,7 @@ class SuiteRun:
         if run.packed and self.results.kept(self.number, run) < self.keep:
             folder = self.results.place(number, run.spec)
             unpack(run.packed, folder)
-            reports.write(load_run(folder), folder)
+            reports.write_if_possible(load_run(folder))
         self.results.add(number, run, folder)
         job.known[run.kind] += bool(run.shape)
         if run.exit_code is ExitCode.VIOLATION:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias, cast
 
-from harness.checker.checks.results import counted, listed
+from harness.checker.checks.results import counted, in_key, listed
 from harness.checker.checks.stale_reads import delays
 from harness.checker.checks.writes import READS, ending, losses
 from harness.checker.explain.violation import Violation
@@ -19,14 +20,25 @@ from harness.checker.search.native import MISSING
 from harness.checker.search.objects import Judged, judge, judge_all, returned
 from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
+from harness.core.extras import Extras
 from harness.core.findings import INVENTED, LOST_WRITE, STALE_READ, Severity, finding
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value, show
-from harness.core.verdict import LEVELS, LINEARIZABLE, Anomaly, CheckResult, Verdict, gravity
+from harness.core.verdict import (
+    LEVELS,
+    LINEARIZABLE,
+    Anomaly,
+    CheckResult,
+    Strength,
+    Verdict,
+    gravity,
+)
 
 if TYPE_CHECKING:
     import networkx as nx
+
+    from harness.checker.levels.strength import Parts
 
 __all__ = ["Judged", "Linearizability", "check", "judge", "judge_all"]
 
@@ -49,6 +61,8 @@ DOUBTFUL_KEYS = "doubtful_keys"
 
 EXPLAIN_S = 10.0
 """After this many seconds no further anomaly is explained in full."""
+
+_DESCRIPTION = "description of the violation"
 
 LEAST_S = 0.5
 """An explanation may take this many seconds even if the search has used up its time."""
@@ -151,8 +165,8 @@ def check(
     if not explain and (bare := _unexplained(judged)):
         return replace(_result(history, judged, bare, took, 0), history=history, model=model)
     limits = explaining(limits)
-    stale = _stale_reads(judged, model) if history.timed else {}
-    anomalies, partial = _explain(judged, model, limits, stale, timed=history.timed)
+    extras = Extras(limits, len(history))
+    anomalies, partial, stale = _explained(judged, model, extras, timed=history.timed)
     explained = (time.perf_counter() - began) * 1e3 - took
     result = _result(history, judged, anomalies, took, explained)
     if anomalies and len(stale) > 1:
@@ -161,31 +175,34 @@ def check(
         result = replace(result, figures={**result.figures, **figures})
     # Each key without a legal order may have a loss, even if its search reached a limit.
     keys = [cast("Value", item.key) for item in judged if item.witness is None]
-    if losses is not None and keys and (lost := losses(keys)):
+    if (
+        losses is not None
+        and keys
+        and (lost := extras.attempt("list of losses", lambda: losses(keys), ()))
+    ):
         result = _with_violations(result, (*lost, *anomalies))
     if levels == "unless lost" and promise == LINEARIZABLE and lost_or_wrong(result.anomalies):
         levels = "never"
     weaker = bool(anomalies) and levels != "never"
     if weaker or promise != LINEARIZABLE:
         # Loaded only when needed, because this takes time.
-        from harness.checker.levels.sessions import as_sessions
-        from harness.checker.levels.strength import Part, judged_by, strength
+        from harness.checker.levels.strength import judged_by, strength
 
-        culprits = {item.key: item.culprit for item in judged}
-        parts = {item.key: item.operations for item in judged if item.witness is None}
-        parts = parts if model.by_process else as_sessions(parts, history.operations)
-        open_ = {key: Part(it, model, limits, culprits[key]) for key, it in parts.items()}
+        parts = functools.cache(lambda: _open_parts(judged, history, model, limits))
+
+        def kept() -> Strength:
+            bad = {it.key: parts()[it.key] for it in judged if it.culprit is not None}
+            return strength(bad, model, anomalies[0], limits, several=len(judged) > 1)
+
     if weaker:
-        bad = {key: it for key, it in open_.items() if culprits[key] is not None}
-        found = strength(bad, model, anomalies[0], limits, several=len(judged) > 1)
-        result = replace(result, strength=found)
+        result = replace(result, strength=extras.attempt("list of weaker levels", kept, None))
     if promise != LINEARIZABLE:
-        invented = tuple(it for it in anomalies if it.kind in INVENTED)
-        result = judged_by(promise, result, open_, model, limits)
-        if invented:
-            named = {it.key for it in invented}
-            others = (it for it in result.anomalies if it.key not in named)
-            result = _with_violations(result, (*invented, *others))
+        result = _with_invented(judged_by(promise, result, parts(), model, extras), anomalies)
+        if _DESCRIPTION in extras.missing and result.verdict is Verdict.VALID:
+            words = "it was not decided whether a read returned data that was never written"
+            result = replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=_DESCRIPTION)
+    if extras.missing:
+        result = replace(result, figures={**result.figures, **extras.figures()})
     witness = {it.key: (*it.witness,) if orders else () for it in judged if it.witness is not None}
     assumed = {item.key: item.assumed.init for item in judged if item.assumed is not None}
     return replace(
@@ -193,9 +210,50 @@ def check(
     )
 
 
+def _open_parts(judged: Sequence[Judged], history: History, model: Model, limits: Limits) -> Parts:
+    """The objects that are not known to be linearizable."""
+    from harness.checker.levels.sessions import as_sessions
+    from harness.checker.levels.strength import Part
+
+    culprits = {item.key: item.culprit for item in judged}
+    parts = {item.key: item.operations for item in judged if item.witness is None}
+    parts = parts if model.by_process else as_sessions(parts, history.operations)
+    return {key: Part(it, model, limits, culprits[key]) for key, it in parts.items()}
+
+
+def _with_invented(result: Linearizability, anomalies: Sequence[Anomaly]) -> Linearizability:
+    """Adds the anomalies about data that no operation wrote, because no level allows them."""
+    invented = [it for it in anomalies if it.kind in INVENTED]
+    named = {it.key for it in invented}
+    others = (it for it in result.anomalies if it.key not in named)
+    return _with_violations(result, (*invented, *others)) if invented else result
+
+
+def _explained(
+    judged: Sequence[Judged], model: Model, extras: Extras, *, timed: bool
+) -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]], Mapping[int, int]]:
+    """The results of :func:`_explain` and :func:`_stale_reads`, or else only the culprits."""
+    stale: dict[int, int] = {}
+
+    def explain() -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]]]:
+        stale.update(_stale_reads(judged, model) if timed else {})
+        return _explain(judged, model, extras, stale, timed=timed)
+
+    bare = _unexplained(judged)
+    found = extras.attempt(_DESCRIPTION, explain, None) if bare else None
+    return (*found, stale) if found else (bare, {}, {})
+
+
 def _unexplained(judged: Sequence[Judged]) -> tuple[Anomaly, ...]:
     return tuple(
-        Anomaly("not linearizable", "There is no legal order.", key=cast("Value", it.key))
+        Anomaly(
+            "not linearizable",
+            f"No legal order{in_key(cast('Value', it.key))} allows the {it.culprit.call.f} by "
+            f"{it.culprit.who} (event {it.culprit.index}).",
+            culprit=it.culprit.index,
+            key=cast("Value", it.key),
+            at_ns=it.culprit.end,
+        )
         for it in judged
         if it.culprit is not None
     )
@@ -309,7 +367,7 @@ def _worst_read(found: Violation, stale: Mapping[int, int], limits: Limits) -> V
 
 
 def _explain(
-    judged: Sequence[Judged], model: Model, limits: Limits, stale: Mapping[int, int], *, timed: bool
+    judged: Sequence[Judged], model: Model, extras: Extras, stale: Mapping[int, int], *, timed: bool
 ) -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]]]:
     """One anomaly for each object that is not linearizable, sorted by severity.
 
@@ -319,7 +377,7 @@ def _explain(
     Returns:
         The anomalies, and the longest legal order for each key that is explained in full.
     """
-    bad = [item for item in judged if item.culprit is not None]
+    bad, limits = [item for item in judged if item.culprit is not None], extras.limits
     found: list[tuple[Judged, Violation, Anomaly | None]] = []
     for item in bad:
         assert item.culprit is not None
@@ -340,7 +398,10 @@ def _explain(
     for item, violation, anomaly in found:
         left = min(began + EXPLAIN_S, limits.until) - time.perf_counter()
         if anomaly is None or not anomalies or (len(anomalies) < IN_FULL and left > 0):
-            anomaly, partial[item.key] = violation.explain(limits.at_most(max(left, 0)))
+            in_full = functools.partial(violation.explain, limits.at_most(max(left, 0)))
+            if whole := extras.attempt("smallest counterexample", in_full, None):
+                anomaly, partial[item.key] = whole
+        anomaly = anomaly or violation.name()
         if item.assumed is not None:
             assumed_words = assumption([(item.key, item.assumed)])
             words = f"{anomaly.sentence[:-1]}; assumed that {assumed_words}."

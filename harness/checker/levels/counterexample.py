@@ -100,6 +100,11 @@ def name(level: str) -> str:
     return level.replace("-", " ")
 
 
+def kind_of(level: str) -> str:
+    """The kind of an anomaly that violates a level."""
+    return f"{name(level)} broken" if "sequential" not in level else f"not {name(level)}"
+
+
 def counterexample(
     key: Hashable,
     operations: Sequence[Operation],
@@ -113,7 +118,7 @@ def counterexample(
     If the time is used up, the part may not be minimal. If the suspects do not show the violation
     and the history is long, the anomaly has no operations.
     """
-    kind = f"{name(level)} broken" if "sequential" not in level else f"not {name(level)}"
+    kind = kind_of(level)
     part = _smallest_part(operations, model, level, Budget(limits.at_most(SHRINK_S)), suspects)
     if not part:
         return only_named(kind, key)

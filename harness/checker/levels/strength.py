@@ -4,15 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TypeAlias, TypeVar
 
-from harness.checker.levels.counterexample import NO_LEGAL_ORDER, counterexample, name, only_named
+from harness.checker.levels.counterexample import (
+    NO_LEGAL_ORDER,
+    counterexample,
+    kind_of,
+    name,
+    only_named,
+)
 from harness.checker.levels.decide import Suspects, violation
 from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.window import window
 from harness.checker.models.model import Model
 from harness.checker.search.limits import Budget, LimitReached
+from harness.core.extras import Extras
 from harness.core.operations import Operation
 from harness.core.protocols import Limits
 from harness.core.verdict import LEVELS, Anomaly, CheckResult, Strength, Verdict
@@ -126,14 +133,14 @@ violate it. Linearizability is different: if every key is linearizable, the whol
 """
 
 
-def judged_by(promise: str, result: R, parts: Parts, model: Model, limits: Limits) -> R:
+def judged_by(promise: str, result: R, parts: Parts, model: Model, extras: Extras) -> R:
     """Replaces a verdict about linearizability by a verdict about the weaker level ``promise``.
 
     ``parts`` are the objects that are not known to be linearizable.
     """
     violated: list[Anomaly] = []
     limit: str | None = None
-    budget = Budget(limits)
+    budget = Budget(extras.limits)
     for key, part in parts.items():
         try:
             suspects = part.violation(promise, budget, limited=False)
@@ -141,7 +148,11 @@ def judged_by(promise: str, result: R, parts: Parts, model: Model, limits: Limit
             limit = reached.words
             continue
         if suspects is not None and len(violated) < IN_FULL:
-            violated.append(counterexample(key, part.operations, model, promise, limits, suspects))
+            make = partial(
+                counterexample, key, part.operations, model, promise, extras.limits, suspects
+            )
+            bare = only_named(kind_of(promise), key)
+            violated.append(extras.attempt(f"counterexample to {name(promise)}", make, bare))
         elif suspects is not None:
             violated.append(only_named(violated[0].kind, key))
     separately = SEPARATELY if result.figures["keys"] != 1 else ""

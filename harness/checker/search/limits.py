@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import os
-import resource
-import sys
 import time
 
+from harness.core.memory import resident
 from harness.core.protocols import Limits
-
-_STATM = "/proc/self/statm"
-_PAGE = resource.getpagesize()
 
 
 class LimitReached(Exception):
@@ -19,22 +14,6 @@ class LimitReached(Exception):
     def __init__(self, words: str) -> None:
         super().__init__(words)
         self.words = words
-
-
-def resident() -> int:
-    """The memory that this process uses, in bytes.
-
-    Without /proc, it is the most memory that the process ever used.
-    """
-    try:
-        statm = os.open(_STATM, os.O_RDONLY)
-        try:
-            return int(os.read(statm, 64).split()[1]) * _PAGE
-        finally:
-            os.close(statm)
-    except OSError:
-        unit = 1 if sys.platform == "darwin" else 1024
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit
 
 
 class Budget:

@@ -22,6 +22,17 @@ _OUTCOMES = {Outcome.OK: "committed", Outcome.FAIL: "aborted", Outcome.INFO: "ou
 _ASSUMED = " (no read shows this order, but every other order has a cycle too)"
 
 
+def only_named(violation: Violation) -> Anomaly:
+    """A violation without its proof. It names only the events of its transactions."""
+    last = max(violation.operations, key=lambda it: it.end or 0)
+    events = listed([str(it.index) for it in violation.operations])
+    sentence = f"{str(findings.finding(violation.name)).capitalize()}: see the events {events}."
+    steps = (f"Its transactions begin at the events {events}.",)
+    return Anomaly(
+        violation.name, sentence, (), last.index, steps, key=violation.key, at_ns=last.end
+    )
+
+
 class Proof:
     """The words for one violation. Transactions are named in the order of its cycle."""
 

@@ -10,10 +10,11 @@ from harness.checker.checks.isolation import Isolation
 from harness.checker.checks.results import counted
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.analysis import Analysis
-from harness.checker.transactions.explain import Proof
+from harness.checker.transactions.explain import Proof, only_named
 from harness.checker.transactions.levels import Level, levels_for
 from harness.checker.transactions.minimize import Shrinker
 from harness.checker.transactions.summary import count_words, counts_for, kept_words
+from harness.core.extras import Extras
 from harness.core.isolation import READ_COMMITTED, level_words
 from harness.core.operations import History
 from harness.core.protocols import Limits
@@ -32,8 +33,9 @@ def result_of(
     began = time.perf_counter()
     levels = levels_for(promise, sessions_only=history.sessions_only)
     breaking, others = counts_for(analysis, promise), counts_for(analysis, None)
+    extras = Extras(limits, len(history))
     explained = {
-        name: _anomaly(analysis, name, promise if breaking else None, history, levels, limits)
+        name: _anomaly(analysis, name, promise if breaking else None, history, levels, extras)
         for name in [*breaking] or [*others][:1]
     }
     anomalies = tuple(explained.values())
@@ -61,6 +63,7 @@ def result_of(
         "reads_of_writes": analysis.reads_of_writes,
         **({"asked": asked} if asked else {}),
         **others,
+        **extras.figures(),
         "violations": breaking.total(),
         "explain_ms": round((time.perf_counter() - began) * 1e3, 3),
     }
@@ -82,7 +85,7 @@ def _anomaly(
     breaking: str | None,
     history: History,
     levels: Mapping[str, Level],
-    limits: Limits,
+    extras: Extras,
 ) -> Anomaly:
     """Explains the first violation of a name that breaks a level. It is the shortest."""
     named = (it for it in analysis.violations if it.name == name)
@@ -90,7 +93,11 @@ def _anomaly(
     broken = (level for it, level in levels.items() if it in violation.levels)
     if breaking is not None:  # A smaller proof for an unrelated level may keep the promise.
         broken = (level for level in broken if levels[breaking].implies(level))
-    budget = Budget(limits.at_most(SHRINK_S))
+    budget = Budget(extras.limits.at_most(SHRINK_S))
     level = next(broken, levels[READ_COMMITTED])
-    shrunk = Shrinker(violation, history, analysis.model, level, budget).shrunk()
-    return Proof(*shrunk, lists=analysis.model == LIST_APPEND).anomaly()
+
+    def proven() -> Anomaly:
+        shrunk = Shrinker(violation, history, analysis.model, level, budget).shrunk()
+        return Proof(*shrunk, lists=analysis.model == LIST_APPEND).anomaly()
+
+    return extras.attempt(f"proof of {name}", proven, None) or only_named(violation)
