@@ -140,8 +140,10 @@ def compare_files(history, seed, path):
     rng = Random(seed)
     path.write_bytes(random_file(rng, events_of(history, rng)))
 
-    def only_columns(read, *rest):
-        return analyse_compiled(read, *rest) if isinstance(read.operations, Columns) else None
+    def only_columns(read, *rest, **more):
+        return (
+            analyse_compiled(read, *rest, **more) if isinstance(read.operations, Columns) else None
+        )
 
     with (
         patch.object(analysis, "SHORT", 0),

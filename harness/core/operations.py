@@ -312,6 +312,8 @@ class History:
             ``index`` of the operation.
         sessions_only: whether the file has only the order of each process. All operations then
             overlap.
+        completions_only: whether the file has no calls. All operations overlap here too, but only
+            the strong session levels keep the order of each process.
     """
 
     operations: Sequence[Operation]
@@ -322,6 +324,7 @@ class History:
     sums: Mapping[int, int] = field(default_factory=dict)
     unread: Mapping[str, Mapping[int, Value]] = field(default_factory=dict)
     sessions_only: bool = False
+    completions_only: bool = False
 
     def __len__(self) -> int:
         return len(self.operations)

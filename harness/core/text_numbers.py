@@ -15,6 +15,8 @@ from typing import Literal, TypeAlias
 
 from harness.core.columns import samples
 from harness.core.operations import ANSWERED, Call, History, Operation
+from harness.core.steps import READING, as_steps
+from harness.core.transactions import READ, SELECT
 from harness.core.values import Value, freeze
 
 Notation: TypeAlias = Literal["number", "text"]
@@ -71,6 +73,41 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
         return history
     warnings = (*history.warnings, WARNING)
     return replace(history, operations=operations, warnings=warnings)
+
+
+def with_equal_steps(history: History, least: int = 1) -> History:
+    """Does the work of :func:`with_equal_numbers` for the steps of transactions."""
+    forms = samples(history.operations)
+    changes = (it for call in forms for f, _, it in as_steps(call.call.value) if f not in READING)
+    arguments, results = _notations(changes), _notations(_answers(forms))
+    wanted, found = next(arguments, None), next(results, None)
+    if wanted is None or found in (None, wanted) or found in arguments or wanted in results:
+        return history
+    if len({*filter(notation, _answers(history.operations))}) < least:
+        return history
+
+    def step(item: Value) -> Value:
+        match item:
+            case ("rp", predicate, tuple(rows)):
+                return SELECT, predicate, tuple(map(step, rows))
+            case (*start, value):
+                return *start, _converted(value, wanted)
+        return item
+
+    operations = [
+        replace(it, result=tuple(map(step, it.result))) if isinstance(it.result, tuple) else it
+        for it in history.operations
+    ]
+    return replace(history, operations=operations, warnings=(*history.warnings, WARNING))
+
+
+def _answers(transactions: Iterable[Operation]) -> Iterator[Value]:
+    """The lists and the values of registers that transactions have read."""
+    for f, _, answer in (step for it in transactions for step in as_steps(it.result)):
+        if f == READ:
+            yield answer
+        elif f == SELECT and isinstance(answer, tuple):
+            yield from (row[1:] for row in answer if isinstance(row, tuple))
 
 
 def with_numbers(history: History) -> History:

@@ -18,11 +18,13 @@ from harness.histories.edn import Text
 from harness.histories.entry import Entry
 from harness.histories.field_names import Fields
 from harness.histories.function_names import usual_name
-from harness.histories.interpret import WITHOUT_ARGUMENT
-from harness.histories.statuses import Status, status_of
+from harness.histories.interpret import FINDS, WITHOUT_ARGUMENT
+from harness.histories.statuses import Status, is_error, status_of
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
+
+_NIL = "an answer that says that there was no such key counts as a read of nil"
 
 _Sign = tuple[Status, Any]
 """What a field says about the outcome, and its content."""
@@ -70,6 +72,9 @@ def completions(
         for it in answers:
             if it.f == "delete" and it.result == 0 and it.sign[0] is Status.SUCCESS:
                 it.signs.append((Status.REFUSED, "nothing deleted"))
+    for it in () if any(f in ("add", "append") for f, _ in alike) else answers:
+        if it.f in FINDS and is_error(it.result) and it.result not in written:
+            it.signs.append((Status.ERROR, it.result))
     for group in alike.values():
         _compare(group, written)
         others = [it for it in group if it.sign[0] is Status.OTHER]
@@ -83,6 +88,9 @@ def completions(
     found = []
     for it in answers:
         status, word = it.sign
+        if status is Status.MISSING and it.f in FINDS:
+            status, it.result = Status.SUCCESS, "" if it.result == "" else None
+            warnings += [] if _NIL in warnings else [_NIL]
         kind = types.get(status, "info")
         if kind == "info" and status is not Status.UNKNOWN:
             unclear[str(word).lower()[:40]] += 1
@@ -106,13 +114,14 @@ def _answer(
     reads = f in WITHOUT_ARGUMENT
     stored = isinstance(result, dict) and any(names <= result.keys() for names in documents)
     inner = Fields({}) if stored else fields.within("result")
-    signs = [*_signs(fields, f)]
+    signs, errors = [*_signs(fields, f)], [*_errors(fields)]
     # In Porcupine's etcd model, only a compare-and-set uses the field `ok`.
     if "unknown" in inner:
         signs += [(Status.UNKNOWN, None)] if inner.get("unknown") else []
         result = inner.get("ok") if f == "cas" else inner.get("value")
-    elif (within := [*_signs(inner, f)]) or "value" in inner:
+    elif (within := [*_signs(inner, f)]) or any(_errors(inner)) or "value" in inner:
         signs += within
+        errors += _errors(inner)
         result = inner.get("value", inner.get("result", result if f == "acquire" else None))
     elif reads and fields.request() is fields:
         # The field `result` may have only a word for the outcome.
@@ -123,6 +132,7 @@ def _answer(
             result = fields.get("value")
         elif "result" not in fields:
             result = fields.get("value")
+    signs = _with_errors(signs, errors, reads=reads)
     if reads and not (inner.get("exists", True) and fields.get("exists") is not False):
         result = None
     version = next((it for it, _ in (inner.versions(), fields.versions()) if it is not None), None)
@@ -144,24 +154,41 @@ def _check_results(
             raise text.error(answer.call.at, f"{words}. Move it to the result, or remove it")
 
 
+def _errors(fields: Fields) -> Iterator[_Sign]:
+    """What the error of an answer says about the outcome."""
+    data = fields.get("error")
+    if data is True:
+        yield Status.ERROR, "error"
+    elif data != 0 and (status := status_of(data)) is not None:
+        yield Status.ERROR if status is Status.OTHER or data == 1 else status, data
+
+
+def _with_errors(stated: list[_Sign], errors: list[_Sign], *, reads: bool) -> list[_Sign]:
+    """Adds the errors to the outcome that other fields state. Their words never reverse it."""
+    outcome = min((it for it, _ in stated), key=lambda it: it.value, default=Status.OTHER)
+    signs = []
+    for status, word in errors:
+        if reads and status is Status.MISSING and outcome is not Status.OTHER:
+            continue
+        contrary = outcome is Status.SUCCESS and status in (Status.MISSING, Status.REFUSED)
+        signs.append((Status.ERROR if contrary else status, word))
+    return signs + stated
+
+
 def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
-    """What each field of an answer says about the outcome."""
-    for name in ("error", "timedout", "exit", "status", "code", "ok", "changed"):
+    """What each field of an answer says about the outcome, except its error."""
+    for name in ("timedout", "exit", "status", "code", "ok", "changed"):
         if name not in fields or (status := status_of(data := fields.get(name))) is None:
             continue
         match name, data:
-            case (("error" | "timedout"), (False | 0)):
-                pass
             case (("exit" | "code"), 0):
                 yield Status.SUCCESS, data
-            case (("error" | "timedout"), True):
+            case "timedout", True:
                 yield Status.ERROR, name
             case "timedout", _:
-                pass  # This is the time limit of the call.
-            case (("error" | "exit" | "code"), 1):
+                pass  # This is false, or the time limit of the call.
+            case (("exit" | "code"), 1):
                 yield Status.ERROR, data
-            case "error", _:
-                yield (Status.ERROR if status is Status.OTHER else status), data
             case "changed", (False | 0):
                 # A write of the value that is already there may change nothing, too.
                 yield from (

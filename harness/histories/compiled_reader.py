@@ -27,7 +27,7 @@ from harness.histories.doubts import may_expire
 from harness.histories.encodings import ESCAPED_ACCENT
 from harness.histories.entry import process_of
 from harness.histories.field_names import other_fields, unusual_fields
-from harness.histories.interpret import TIED, calls_again
+from harness.histories.interpret import FAILED_READS, TIED, calls_again
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.times import goes_back, unit_of
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 Syntax: TypeAlias = Literal["edn", "json", "jepsen-log", "jsonl"]
 
 _OF_FORMS = re.compile(
-    r"values are (taken as )?\[key value\]|a read that failed|processes with|times are taken"
+    rf"values are (taken as )?\[key value\]|{FAILED_READS}|processes with|times are taken"
 )
 """Matches the warnings that depend only on the forms, so the sample has them too."""
 _OF_ORDER = re.compile(rf"process .* calls again|{TIED}|{goes_back('times')}")

@@ -13,14 +13,15 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.core.columns import of_form, samples
+from harness.core.columns import having, of_form, samples, unwritten
 from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
-from harness.core.values import Value
+from harness.core.values import Value, show
 from harness.histories.csv_history import column_names, is_joined, uncut
 from harness.histories.edn import Text
 from harness.histories.function_names import usual_name, with_known_functions
 from harness.histories.other_fields import own_reads, with_key
+from harness.histories.statuses import is_error
 
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
 """Matches the name of a field that says when a value expires."""
@@ -71,6 +72,13 @@ def doubts(
         other = replace(history, operations=named)
         advice = "If they do, record them as the `key`."
         yield Doubt("the values do not name different locks", advice, other, unlikely=True)
+    if format.startswith(("json", "csv")) and (errors := _errors_as_results(history)):
+        others = having(history.operations, "index", [it.index for it in errors], not_=True)
+        yield Doubt(
+            f"the result {show(errors[0].result):.40} is no error",
+            "If it is one, record the read as failed.",
+            replace(history, operations=others),
+        )
     if history.timed and (table or format.startswith("json")):
         lines = [line for line in text.content.split("\n") if line.strip()]
         if len(once := dict.fromkeys(lines)) < len(lines):
@@ -100,6 +108,14 @@ def may_expire(names: Iterable[str], content: str) -> bool:
     lower = content.lower()
     likely = any(mark + it in lower for mark in '":' for it in ("ttl", "ex", "px"))
     return named or (likely and bool(_EXPIRES.search(content)))
+
+
+def _errors_as_results(history: History) -> list[Operation]:
+    """The successful reads whose results look like errors, and were never written."""
+    texts = of_form(history.operations, lambda it: isinstance(it.result, str))
+    if not texts or "append" in history.called():
+        return []
+    return [it for it in unwritten(texts, history.operations) if is_error(it.result)]
 
 
 def _meanings(

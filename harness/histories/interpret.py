@@ -2,6 +2,7 @@
 
 Rules that matter for a verdict:
 
+- A failed read observed nothing, whatever its error says.
 - A failed ``cas`` observed nothing, unless its error says that the value did not match
   (:data:`~harness.core.operations.MISMATCH`).
 - The outcome of ``:info``, and of a call without a completion, is unknown. The operation has no
@@ -32,7 +33,12 @@ from harness.histories.nested_values import Nesting, find_nesting, first_unsuppo
 from harness.histories.pairing import pair
 from harness.histories.statuses import Status, status_of
 from harness.histories.times import EventError, checked_instants, ordered
-from harness.histories.transaction_steps import with_own_processes, with_plain_steps
+from harness.histories.transaction_steps import (
+    has_only_completions,
+    with_calls,
+    with_own_processes,
+    with_plain_steps,
+)
 from harness.histories.versions import (
     Noted,
     cas_as_writes,
@@ -68,12 +74,13 @@ _COUNTING = frozenset(
     )
 )
 """Functions that may return a sum, or the number of elements that they changed."""
-_FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
+FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
 """Functions that may fail because they find nothing."""
 _TOKEN = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
 """Matches the name of a field with a fencing token."""
 OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 TIED = "events with equal times are taken in the order of their lines"
+FAILED_READS = "failed reads are not judged. If a key had no value, record the read as ok with nil"
 TYPES = ("invoke", *OUTCOMES)
 """The types of events."""
 
@@ -106,8 +113,11 @@ def assemble(
             can judge their values.
     """
     warned = list(warnings)
+    if has_only_completions(entries):
+        return _of_completions(text, entries, warned)
     events = _of_clients(with_indexes_as_versions(entries), warned)
-    events = _with_reads_of_nothing(events, warned)
+    if any(it.type == "fail" and it.f in FINDS and _says_missing(it.error) for it in events):
+        warned.append(FAILED_READS)
     if any(event.f == "drain" for event in events):
         events = without_itemised_drains(events)
     try:
@@ -128,6 +138,8 @@ def assemble(
         if call.f in WITHOUT_ARGUMENT and end is not None and events[end].type == "ok"
     ]
     read = [event.value for event in events if event.type == "ok" and event.f in ("read", "get")]
+    if keyed is None and any(it.f == "transfer" and isinstance(it.value, Record) for it in calls):
+        keyed = False  # Two balances look like a value with its version.
     values, assumed = find_nesting(calls, answers, read, keyed, filled=bool(reads) and all(reads))
     warned += assumed
     numbers = process_numbers((call.process for call in calls), warned)
@@ -177,6 +189,20 @@ def assemble(
         sums = {}  # The answers repeat the arguments.
     warned += unclear
     return History(tuple(operations), tuple(warned), timed, None, versions, sums, unread)
+
+
+def _of_completions(text: Text, entries: Sequence[Entry], warnings: list[str]) -> History:
+    """The history of transactions whose calls were not recorded. All of them overlap."""
+    warnings.append("the calls are missing, so only the order within each process is known")
+    try:
+        history = assemble(text, [*with_calls(entries)], warnings)
+    except EventError as wrong:
+        raise text.error(entries[wrong.place].at, str(wrong)) from None
+    operations = tuple(
+        replace(it, start=at, end=None if it.end is None else len(history) + at)
+        for at, it in enumerate(history.operations)
+    )
+    return replace(history, operations=operations, timed=False, completions_only=True)
 
 
 def _noted(call: Entry, last: Entry, key: Value, values: Nesting) -> Noted | None:
@@ -341,34 +367,6 @@ def _parts(error: Value) -> Iterator[Value]:
             yield from _parts(item)
     else:
         yield error
-
-
-def _with_reads_of_nothing(events: list[Entry], warnings: list[str]) -> list[Entry]:
-    """Replaces reads that failed because there was no such key by reads that returned nil."""
-    places = {
-        place
-        for place, event in enumerate(events)
-        if event.type == "fail" and event.f in _FINDS and _says_missing(event.error)
-    }
-    if not places:
-        return events
-    warnings.append("a read that failed because there was no such key counts as a read of nil")
-    return [
-        replace(event, type="ok", error=None, value=_without_value(event.value))
-        if place in places
-        else event
-        for place, event in enumerate(events)
-    ]
-
-
-def _without_value(asked: Value) -> Value:
-    """What a read of a missing key returned: nil, ``[key nil]``, or the text ``""``.
-
-    The event may repeat the value that the client expected.
-    """
-    if isinstance(asked, tuple) and len(asked) == 2:
-        return asked[0], None
-    return "" if asked == "" else None
 
 
 def _word(error: Value) -> str | None:

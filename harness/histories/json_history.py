@@ -206,7 +206,7 @@ def _hint(event: Object) -> str:
 
 def _logged(text: Text, lines: Iterable[tuple[int, Object]], keyed: bool | None) -> History:
     """Reads a log that Jepsen wrote with the option ``--logging-json``."""
-    messages = (f"{line['logger_name']}: {line.get('message')}" for _, line in lines)
+    messages = (f"{line.get('logger_name')}: {line.get('message')}" for _, line in lines)
     content = "".join(message.replace("\n", " ") + "\n" for message in messages)
     return read_jepsen_log(Text(content, text.path), keyed)
 
@@ -318,10 +318,10 @@ def _is_call(data: Object) -> bool:
 
 def _is_event(data: Object) -> bool:
     event = _plain(data)
-    if "type" not in event:
+    if not isinstance(event.get("type"), str):
         return False
     if "process" not in event:
-        return event["type"] == "invoke" and is_transaction(_frozen(event.get("value")))
+        return event["type"] in TYPES and is_transaction(_frozen(event.get("value")))
     named = {name.lstrip(":").lower() for name in data}
     return {"process", "type", "f"} <= named or _type(event["type"]) in TYPES
 

@@ -234,16 +234,13 @@ def first_unsupported(events: Sequence[Entry]) -> tuple[Entry, str] | None:
     """
     calls = [event for event in events if event.type == "invoke"]
     functions = {call.f for call in calls}
-    for call in calls:
-        if call.f == "transfer" and "read" in functions:
-            return call, "transfers and balances of a bank. Jepsen's bank checker does"
-    if all(_whole_map(call.value) is None for call in calls):
+    if "transfer" not in functions and all(_whole_map(call.value) is None for call in calls):
         answers = [event for event in events if event.type == "ok" and event.f in ("read", "get")]
         maps = [(event, held) for event in answers if (held := _whole_map(event.value)) is not None]
         # If all reads return the same map, it may be the initial value of one object.
         if maps and (len(functions) > 1 or len({held for _, held in maps}) > 1):
             return maps[0][0], (
-                "reads of several objects at once, such as a bank's balances. If the map is the "
+                "reads of several objects at once. If the map is the "
                 "answer for one key, record only its value"
             )
     return None

@@ -36,7 +36,7 @@ _DECODERS: Mapping[str, Callable[[Any], Any]] = {
 
 
 def with_plain_results(history: History) -> History:
-    """Replaces words for nil and for errors, and decodes results if all of them are encoded."""
+    """Replaces words for nil, and decodes results if all of them are encoded."""
     reads = of_form(history.operations, lambda it: it.call.f in _READS and it.outcome is Outcome.OK)
     changes = of_form(history.operations, lambda it: it.call.f not in _READS)
     collects = any(it.call.f in ("add", "append") for it in samples(changes))
@@ -46,20 +46,16 @@ def with_plain_results(history: History) -> History:
     others = unwritten(found, changes)
     results = {it.result for it in distinct(others, "result")}
     plain: dict[Value, Value] = {}
-    errors: set[Value] = set()
     for result in results:
         if isinstance(result, str) and any(map(str.isalpha, result)):
             if status_of(result) in (None, Status.MISSING):
                 plain[result] = None
-            elif status_of(result) is Status.ERROR and not collects:
-                errors.add(result)
         elif result is False or (result == () and not collects):
             plain[result] = None
     warnings = sorted(f"the result {show(it):.40} counts as nil" for it in plain)[:3]
-    warnings += sorted(f"the result {show(it):.40} counts as an error" for it in errors)[:3]
     if len(others) == len(found):
         given = {written(it) for it in changes} - {None}
-        for name, decoded in _decodings(results - errors - plain.keys(), given):
+        for name, decoded in _decodings(results - plain.keys(), given):
             plain |= decoded
             warnings.append(f"results are taken as {name}")
             break
@@ -67,8 +63,6 @@ def with_plain_results(history: History) -> History:
         return history
 
     def changed(it: Operation) -> Operation:
-        if it.result in errors:
-            return replace(it, outcome=Outcome.FAIL, result=None, error=str(it.result))
         return replace(it, result=plain[it.result]) if it.result in plain else it
 
     operations = [changed(it) if it.call.f in _READS else it for it in history.operations]

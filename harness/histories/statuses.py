@@ -56,6 +56,12 @@ def status_of(data: object) -> Status | None:
     return None if data is None else _status(str(data)[:_LONGEST])
 
 
+def is_error(result: object) -> bool:
+    """Whether a result looks like an error message, such as ``ERR timeout``."""
+    worded = isinstance(result, str) and any(map(str.isalpha, result))
+    return worded and status_of(result) is Status.ERROR
+
+
 @lru_cache(maxsize=10_000)
 def _status(text: str) -> Status | None:
     # Go writes most errors to JSON as {}.

@@ -7,7 +7,7 @@ Elle, elle-cli and adya write a transaction as a list of micro-operations, such 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeGuard
 
@@ -38,7 +38,7 @@ def _is_step(item: Value) -> bool:
     match item:
         case (str(name), _, _) if name in _KINDS or name.startswith(":"):
             return True
-        case (str(name), _) if _KINDS.get(name) == DELETE:
+        case (str(name), _) if _KINDS.get(name) in (DELETE, READ, SELECT):
             return True
         case (str(name), *_):
             return name in _OF_LOGS
@@ -73,6 +73,33 @@ class Omissions:
         if self._seen or (f == INIT and isinstance(value, Record)):
             return NO_PROCESS if process is None else process, f or TXN
         return process, f
+
+
+def has_only_completions(events: Sequence[Entry]) -> bool:
+    """Whether these are transactions without their calls, which Elle allows."""
+    called = any(it.type == "invoke" and it.process != "nemesis" for it in events)
+    return not called and any(is_transaction(it.value) for it in events)
+
+
+def with_calls(completions: Sequence[Entry]) -> Iterator[Entry]:
+    """Puts a call directly before each completion. The call gets the index of the completion.
+
+    Raises:
+        EventError: a transaction that may have committed has no steps.
+    """
+    functions = {INIT} | {it.f for it in completions if is_transaction(it.value)}
+    indexes = [it.index for it in completions if it.index is not None and it.index >= 0]
+    if len({*indexes}) < len(completions):
+        indexes = [*range(len(completions))]
+    unused = max(indexes) + 1
+    for place, (event, index) in enumerate(zip(completions, indexes, strict=True)):
+        if event.f not in functions or event.process == "nemesis":
+            continue
+        if isinstance(event.value, tuple | Record):
+            yield replace(event, type="invoke", index=index, time=2 * place)
+            yield event.numbered(unused + place, 2 * place + 1)
+        elif event.type != "fail":
+            raise EventError(place, "this transaction has neither steps nor a call. Add its steps")
 
 
 def with_own_processes(events: list[Entry], warnings: list[str]) -> list[Entry]:
@@ -163,6 +190,8 @@ def _step(item: Value, keys: Mapping[str, Value]) -> Step:
             if kind == SELECT:
                 return kind, _predicate(key), None if value is None else _rows(value, keys)
             return kind, key, value
+        case (str(name), key) if _KINDS[name] in (READ, SELECT):
+            return _step((name, key, None), keys)
         case (str(name), key, *_) if _KINDS[name] == DELETE:
             return DELETE, key, None
         case _:

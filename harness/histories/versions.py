@@ -107,7 +107,8 @@ def outcome_of_conditional(outcome: Outcome, answer: Value) -> Outcome:
     are ``ErrVersion``, which means that the write was refused, and ``ErrMaybe``, which means that
     the outcome is unknown. It is also unknown what ``false`` means.
     """
-    if answer is False or (isinstance(answer, str) and _MAYBE.fullmatch(answer)):
+    unclear = answer is False and outcome is Outcome.OK
+    if unclear or (isinstance(answer, str) and _MAYBE.fullmatch(answer)):
         return Outcome.INFO
     refused = isinstance(answer, str) and _REFUSED.fullmatch(answer)
     return Outcome.FAIL if refused and outcome is Outcome.OK else outcome

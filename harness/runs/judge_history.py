@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
@@ -19,12 +20,12 @@ from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
 from harness.core.columns import distinct, of_form, samples
 from harness.core.errors import UsageError
-from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending
-from harness.core.text_numbers import with_equal_numbers, with_numbers
+from harness.core.text_numbers import with_equal_numbers, with_equal_steps, with_numbers
 from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
@@ -41,6 +42,7 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     Raises:
         UsageError: the model does not fit the history, or the verdict depends on the model.
     """
+    choices = replace(choices, promise=OTHER_NAMES.get(choices.promise or "", choices.promise))
     judged = _judge(path, recorded, choices)
     if judged.record.ending.outcome is not RunOutcome.BROKEN:
         return judged
@@ -81,14 +83,39 @@ def _outcome_otherwise(
 def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks one reading of a file."""
     model, called = choices.model or recorded.header.model, recorded.history.called()
+    if model in (None, "bank") and {*called} >= {"transfer", "read"}:
+        return _judge_bank(path, recorded, choices)
     transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
-    if transactions or model in TRANSACTION_MODELS or choices.promise in ISOLATION_LEVELS:
+    if TXN not in called and choices.promise == STRICT_SERIALIZABLE:
+        choices = replace(choices, promise=LINEARIZABLE)  # For single operations it is the same.
+    if (
+        transactions
+        or model in TRANSACTION_MODELS
+        or choices.promise in (*ISOLATION_LEVELS, *BETWEEN)
+    ):
         from harness.runs.judge_transactions import judge_transactions  # Few files need it.
 
-        return judge_transactions(
-            path, recorded, choices, lambda: _judge_object(path, recorded, choices)
-        )
+        history = with_equal_steps(recorded.history, _least_texts(recorded))
+        recorded = replace(recorded, history=history)
+        return judge_transactions(path, recorded, choices, partial(_judge_object, path, recorded))
     return _judge_object(path, recorded, choices)
+
+
+def _least_texts(recorded: Recorded) -> int:
+    """How many results must be texts to show that the system stores all numbers as text.
+
+    Clients in Clojure convert values on purpose, so a single text does not prove it.
+    """
+    return 1 if recorded.format.startswith(("json", "csv")) else 2
+
+
+def _judge_bank(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a history of Jepsen's bank."""
+    from harness.checker.checks.totals import TotalCheck  # Few files need it.
+
+    checker = TotalCheck(choices.promise or LINEARIZABLE)
+    timed = run_timed([checker], Evidence(recorded.history), choices)
+    return judged_history(path, recorded, "bank", timed, model_given=False)
 
 
 def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -96,14 +123,11 @@ def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     model = choices.model or recorded.header.model
     functions = None if model is None else parse_model(model).functions
     history = with_known_functions(recorded.history, functions)
-    # Clients in Clojure convert values on purpose. So a single text does not prove that the system
-    # stores all values as text.
-    least = 1 if recorded.format.startswith(("json", "csv")) else 2
     if recorded.format.partition(":")[0] in ("json", "csv"):
         history = with_plain_results(history)
     if recorded.format.startswith("csv") and "append" not in history.called():
         history = with_numbers(history)  # A cell does not show whether 5 is a text.
-    recorded = replace(recorded, history=with_equal_numbers(history, least))
+    recorded = replace(recorded, history=with_equal_numbers(history, _least_texts(recorded)))
     if model is not None:
         return _judge_as(model, path, recorded, choices)
     if set(recorded.history.called()) == {"generate"}:

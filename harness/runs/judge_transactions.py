@@ -4,24 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
-from harness.checker.checks.isolation import IsolationCheck, level_of_transactions
+from harness.checker.checks.isolation import level_of_transactions
+from harness.checker.transactions.initial_rows import initial_rows
+from harness.checker.transactions.last_reads import RecordedIsolationCheck
 from harness.checker.transactions.steps import model_of
 from harness.core.columns import samples
 from harness.core.errors import UsageError
 from harness.core.findings import GARBAGE_READ
-from harness.core.isolation import SERIALIZABLE
+from harness.core.isolation import BETWEEN, SERIALIZABLE, STRICT_SERIALIZABLE
+from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Evidence
-from harness.core.transactions import RW_REGISTER, TXN
+from harness.core.run import Ending
+from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.verdict import LEVELS, LINEARIZABLE
 from harness.histories.formats import Recorded
 from harness.runs.run_checks import Choices, Judged, judged_history, run_timed
 
 
 def judge_transactions(
-    path: Path, recorded: Recorded, choices: Choices, as_one_object: Callable[[], Judged]
+    path: Path, recorded: Recorded, choices: Choices, as_one_object: Callable[[Choices], Judged]
 ) -> Judged:
     """Checks the history. ``as_one_object`` checks linearizability with a search.
 
@@ -32,36 +37,84 @@ def judge_transactions(
     Raises:
         UsageError: the transactions cannot be checked for the promise.
     """
+    if choices.promise and choices.promise in BETWEEN:
+        return _between(
+            choices.promise,
+            lambda level: judge_transactions(
+                path, recorded, replace(choices, promise=level), as_one_object
+            ),
+        )
     history = recorded.history
     given = choices.model or recorded.header.model
     model = model_of(samples(history.operations), given)
+    timed = not (history.sessions_only or history.completions_only)
     # Few databases promise more than serializable. Registers have the default of single objects.
-    default = LINEARIZABLE if model == RW_REGISTER and not history.sessions_only else SERIALIZABLE
-    promise = choices.promise or default
-    searchable = (
-        model == RW_REGISTER
-        and given is None
-        and not history.sessions_only
-        and promise in LEVELS
-        and {*history.called()} == {TXN}
-    )
+    promise = choices.promise or (LINEARIZABLE if model == RW_REGISTER and timed else SERIALIZABLE)
+    registers = model == RW_REGISTER and timed and {*history.called()} == {TXN}
+    searchable = registers and given is None and promise in LEVELS
     of_elle = recorded.format.startswith(("edn", "json:")) or recorded.format == "json"
     if searchable and (promise != LINEARIZABLE or not of_elle):
-        return as_one_object()
+        return as_one_object(choices)
+    checker = RecordedIsolationCheck(level_of_transactions(promise), repeats=not searchable)
+
+    def judged_as(reading: History) -> Judged:
+        results = run_timed([checker], Evidence(reading, recorded.header.nodes, model), choices)
+        other = replace(recorded, history=reading)
+        return judged_history(path, other, model, results, model_given=choices.model is not None)
+
     try:
-        checker = IsolationCheck(level_of_transactions(promise))
-        timed = run_timed([checker], Evidence(history, recorded.header.nodes, model), choices)
+        judged = judged_as(history)
     except UsageError:
         if searchable:
-            return as_one_object()
+            return as_one_object(choices)
         raise
-    judged = judged_history(path, recorded, model, timed, model_given=choices.model is not None)
-    (result,) = judged.record.results
-    garbage = GARBAGE_READ in result.figures
-    if searchable and (garbage or result.limit is not None):
+    garbage = GARBAGE_READ in judged.record.results[0].figures
+    if given is None and not searchable:
+        judged = _with_initial_rows(judged, judged_as)
+    if (searchable and garbage) or (registers and judged.record.results[0].limit is not None):
         with suppress(UsageError):
-            other = as_one_object()
+            strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
+            other = as_one_object(strict)
             outcome = other.record.ending.outcome
-            if outcome is RunOutcome.PASSED or (outcome is RunOutcome.BROKEN and not garbage):
+            decides = checker.name == STRICT_SERIALIZABLE and not (searchable and garbage)
+            if outcome is RunOutcome.PASSED or (outcome is RunOutcome.BROKEN and decides):
                 return other
     return judged
+
+
+def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -> Judged:
+    """Checks a history with a violation again, if its keys may have had values at first."""
+    record = judged.record
+    if record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    assumed = initial_rows(record.history, record.results[0], lists=judged.model == LIST_APPEND)
+    if assumed is None:
+        return judged
+    warnings = (*record.history.warnings, f"assumed that {assumed.words}")
+    other = judged_as(replace(record.history, operations=assumed.operations, warnings=warnings))
+    if other.record.ending.outcome is RunOutcome.PASSED:  # No proof needs the added transaction.
+        history = replace(record.history, warnings=warnings)
+        other = replace(other, record=replace(other.record, history=history))
+    if assumed.likely or other.record.ending.outcome is RunOutcome.BROKEN:
+        return other
+    return _undecided(
+        judged,
+        f"There is a violation unless {assumed.words}. Record the initial data as the first "
+        f"transaction, or pass --model {judged.model} if there was none.",
+    )
+
+
+def _between(promise: str, judged_for: Callable[[str], Judged]) -> Judged:
+    """Decides a level without a check of its own by a stronger and a weaker one."""
+    weaker, stronger = BETWEEN[promise]
+    if (judged := judged_for(stronger)).record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    if (weak := judged_for(weaker)).record.ending.outcome is not RunOutcome.PASSED:
+        return weak
+    words = f"The history keeps {weaker} and violates {stronger}"
+    return _undecided(judged, f"{words}. There is no check for {promise}, which lies between them.")
+
+
+def _undecided(judged: Judged, words: str) -> Judged:
+    ending = Ending.of(RunOutcome.UNDECIDED, words)
+    return replace(judged, record=replace(judged.record, ending=ending))

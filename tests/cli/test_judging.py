@@ -54,13 +54,13 @@ WROTE = ("write", 3)
         ([("append", 1), ("read", None, (9, 1))], 0, "assumed that k held [9] at first"),
         ([("release", None), ("acquire", None)], 0, "assumed that k was held by process 0 at"),
         ([WROTE, ("read", None, 0)], 1, "read 0 from key k, but 0 was never written."),
-        # A value that was read before the call that wrote it was there before.
-        ([("read", None, 3), ("write", 1), WROTE], 0, "assumed that k held 3 at first"),
-        ([("cas", (3, 1)), WROTE, ("read", None, 3)], 0, "assumed that k held 3 at first"),
+        # A value that was read before several writes of it was there before.
+        ([("read", None, 3), WROTE, ("write", 1), WROTE], 0, "assumed that k held 3 at first"),
+        ([("cas", (3, 1)), WROTE, WROTE, ("read", None, 3)], 0, "assumed that k held 3 at first"),
         ([("read", None, 1), ("add", 1), ("read", None, 2)], 0, "assumed that k held 1 at first"),
         # The refused cas cannot have written 4, because 2 was never there.
         ([("cas", (2, 4), None, FAIL, None), ("read", None, 4)], 0, "assumed that k held 4 at"),
-        ([("txn", (("r", 1, 5),)), ("txn", (("w", 1, 5),))], 0, "assumed that it held 1 = 5 at"),
+        ([("txn", (("r", 1, 0),)), ("txn", (("w", 1, 0),))], 0, "assumed that it held 1 = 0 at"),
         # A counter that only grows begins at 0 or more.
         ([("add", 1), ("add", 1), ("read", None, 1)], 1, "lost data"),
         ([("add", 3), ("read", None, 0), ("read", None, 3)], 1, "returned old data"),

@@ -15,7 +15,7 @@ from itertools import pairwise
 from harness.checker.checks import banks, endings
 from harness.checker.checks.dirty_reads import DirtyReadCheck
 from harness.checker.checks.linearizability import check
-from harness.checker.checks.losses import KINDS
+from harness.checker.checks.losses import KINDS, LOAD_READS, READ_BACK
 from harness.checker.checks.stale_reads import delays
 from harness.checker.checks.writes import READS, WRITES, WritesCheck
 from harness.checker.models.registry import ANY, MODELS
@@ -29,12 +29,6 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 COUNTING_S = 5.0
 """The time limit for counting losses if the verdict does not depend on them, in seconds."""
-
-READ_BACK = 3
-"""A client that reads at least this number of keys after all writes is looking for lost data."""
-
-LOAD_READS = 10
-"""With this number of earlier reads, the last reads may be just the end of the load."""
 
 PAUSE = 10
 """A pause is long if it takes this many times as long as everything before it."""

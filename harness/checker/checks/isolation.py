@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.checker.checks.linearizability import explaining
 from harness.checker.checks.results import counted
 from harness.checker.search.limits import LimitReached
 from harness.core.errors import UsageError, unknown
-from harness.core.isolation import ISOLATION_LEVELS, SERIALIZABLE, STRICT_SERIALIZABLE
+from harness.core.isolation import ISOLATION_LEVELS, OTHER_NAMES, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, plain_result
@@ -49,6 +49,7 @@ def check_isolation(
     limits: Limits | None = None,
     model: str | None = None,
     asked: str = "",
+    repeats: bool = False,
 ) -> Isolation:
     """Checks whether transactions satisfy an isolation level, and which levels they do satisfy.
 
@@ -60,26 +61,32 @@ def check_isolation(
         limits: time and memory for the check.
         model: ``list-append`` or ``rw-register``. Needed only if no transaction writes.
         asked: the level that the database was asked for, which the result's ``reason`` names.
+        repeats: whether a register may get the same value twice. Levels may then stay unknown.
 
     Raises:
         UsageError: the level is unknown, the history has other operations, or a value was written
             twice.
     """
     from harness.checker.transactions.analysis import analyse  # Most commands do not need it.
+    from harness.checker.transactions.levels import NEED_TIMES
     from harness.checker.transactions.result import result_of
 
     limits = (limits or Limits()).from_now()
+    promise = OTHER_NAMES.get(promise, promise)
     if promise not in ISOLATION_LEVELS:
         raise unknown("promise", promise, ISOLATION_LEVELS)
-    if history.sessions_only and promise == STRICT_SERIALIZABLE:
+    if (history.sessions_only or history.completions_only) and promise in NEED_TIMES:
         raise UsageError(f"{promise} needs the times of the calls. Try {SERIALIZABLE}.")
     if not history.outcomes()[0]:
         return Isolation(promise, Verdict.UNKNOWN, "nothing to check: no transaction committed")
     try:
-        analysis = analyse(history, promise, limits, model)
+        analysis = analyse(history, promise, limits, model, repeats=repeats)
     except LimitReached as reached:
         words = f"gave up after {reached.words} on {counted(len(history), 'transaction')}"
         return Isolation(promise, Verdict.UNKNOWN, words, limit=reached.words)
+    if history.completions_only:
+        known = {name: it for name, it in analysis.levels.items() if name not in NEED_TIMES}
+        analysis = replace(analysis, levels=known)
     return result_of(analysis, promise, history, asked, explaining(limits))
 
 

@@ -34,6 +34,12 @@ from harness.core.findings import MISSING, VIOLATES_EVERY_LEVEL, WRONG_BALANCES
 from harness.core.operations import Operation, Outcome
 from harness.core.verdict import Anomaly
 
+READ_BACK = 3
+"""A client that reads at least this number of keys after all writes is looking for lost data."""
+
+LOAD_READS = 10
+"""With this number of earlier reads, the last reads may be just the end of the load."""
+
 KINDS = VIOLATES_EVERY_LEVEL | {MISSING, WRONG_BALANCES}
 """The ids of the findings about losses.
 

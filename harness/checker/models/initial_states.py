@@ -25,6 +25,7 @@ run. The other ones follow. If only one of these allows a legal order, the verdi
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial, reduce
@@ -84,6 +85,9 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
     counter it is so if all changes together are as large. Two kinds of operations cannot have
     produced it, and do not count: those that were called after the state had been observed, and a
     compare-and-set whose expected value was neither there at first nor written by then.
+
+    The only write of a value counts even if it was called later, because data of an earlier run is
+    unlikely to have this value. Zero is an exception, because many objects begin with it.
     """
     first = cache(partial(_work, operations[:_FIRST], model))
     whole = first if len(operations) <= _FIRST else cache(partial(_work, operations, model))
@@ -98,9 +102,28 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
         seen, is_work = first()
         early = state in seen and seen[state] < operations[:_FIRST][-1].start
         # More operations cannot show that the state is not their work.
-        return is_work(state) or (not early and whole()[1](state))
+        if is_work(state) or (not early and whole()[1](state)):
+            return True
+        return _has_only_write(state, operations, model)
 
     return is_own
+
+
+def _has_only_write(state: State, operations: Sequence[Operation], model: Model) -> bool:
+    """Whether exactly one operation writes a state, or adds one of its parts."""
+    parts: set[State] = {state, *state} if isinstance(state, tuple | frozenset) else {state}
+    if "txn" in model.functions:  # The parts are pairs of a register and its value.
+        parts = {it for it in parts if isinstance(it, tuple) and it and it[-1]}
+    else:
+        operations = having(operations, "written", cast("set[Value]", {*filter(None, parts)}))
+    writes: Counter[State] = Counter()
+    for operation, action, shape in _shaped(operations, model):
+        if operation.outcome is not Outcome.FAIL:
+            made = (shape.to,) if shape.kind in _REPLACES else model.traffic(action).brings
+            writes.update(parts.intersection(made))
+        if len(writes) == len(parts) and 1 not in writes.values():
+            break
+    return 1 in writes.values()
 
 
 _FIRST = 300

@@ -20,7 +20,7 @@ from harness.checker.transactions.lists import observe_lists
 from harness.checker.transactions.projection import only_acknowledged
 from harness.checker.transactions.registers import observe_registers
 from harness.checker.transactions.replay import replays
-from harness.checker.transactions.steps import checked, model_of
+from harness.checker.transactions.steps import checked, model_of, without_reads
 from harness.checker.transactions.visibility import order_with_visibility
 from harness.checker.transactions.write_orders import WriteOrderSearch
 from harness.core import findings
@@ -35,7 +35,7 @@ from harness.core.isolation import (
 )
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Limits
-from harness.core.transactions import LIST_APPEND
+from harness.core.transactions import LIST_APPEND, RW_REGISTER
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 
@@ -95,6 +95,7 @@ class Analysis:
         unordered_keys: how many keys have writes whose order no read shows.
         left_out: how many transactions with an unknown outcome have no write that was read.
         reads_of_writes: how many reads returned a write of another transaction.
+        unambiguous: if values were written twice, the transactions without the reads of them.
     """
 
     model: str
@@ -106,6 +107,7 @@ class Analysis:
     unordered_keys: int = 0
     left_out: int = 0
     reads_of_writes: int = 0
+    unambiguous: Sequence[Operation] | None = None
 
 
 def analyse(
@@ -113,6 +115,8 @@ def analyse(
     promise: str = STRICT_SERIALIZABLE,
     limits: Limits | None = None,
     model: str | None = None,
+    *,
+    repeats: bool = False,
 ) -> Analysis:
     """Decides the main levels, and ``promise`` if it is a further one.
 
@@ -121,6 +125,7 @@ def analyse(
         promise: the level that gets the most effort.
         limits: time and memory.
         model: needed only if no transaction writes.
+        repeats: whether a register may get the same value twice.
 
     Raises:
         UsageError: the history has other operations, or a value was written twice.
@@ -132,11 +137,14 @@ def analyse(
         if len(history) > SHORT:
             from harness.checker.transactions.compiled import analyse_compiled  # It needs Analysis.
 
-            if compiled := analyse_compiled(history, promise, levels, budget):
+            if compiled := analyse_compiled(history, promise, levels, budget, repeats=repeats):
                 return compiled
         transactions = [*checked(history.operations)]
         found = model_of(transactions, model)
-        return Analyser(transactions, found, levels, budget, history.sessions_only).run(promise)
+        repeats = repeats and found == RW_REGISTER
+        return Analyser(
+            transactions, found, levels, budget, history.sessions_only, repeats=repeats
+        ).run(promise)
 
 
 class Analyser:
@@ -149,10 +157,18 @@ class Analyser:
         levels: Mapping[str, Level],
         budget: Budget,
         sessions_only: bool,
+        *,
+        repeats: bool = True,
     ) -> None:
         self._model, self._levels, self._budget = model, levels, budget
         self._sessions_only = sessions_only
-        self._facts = self._observed(transactions)
+        self._recorded, facts = transactions, Facts(transactions)
+        if not repeats:
+            facts.require_unique_writes()
+        if facts.repeated:
+            # Such a value does not show its writer. So only the replay uses the reads of it.
+            facts = Facts([without_reads(it, facts.repeated) for it in transactions])
+        self._facts = self._observed(facts)
         self._violations: list[Violation] = []
         self._counts: Counter[tuple[str, frozenset[str]]] = Counter()
         self._used: set[int] = set()
@@ -195,10 +211,10 @@ class Analyser:
             unordered_keys=len(facts.chains),
             left_out=sum(not facts.committed[it] for it in unknown),
             reads_of_writes=sum(writer >= 0 for it in facts.reads.values() for _, writer in it),
+            unambiguous=facts.transactions if facts.repeated else None,
         )
 
-    def _observed(self, transactions: Sequence[Operation]) -> Facts:
-        facts = Facts(transactions)
+    def _observed(self, facts: Facts) -> Facts:
         (observe_lists if self._model == LIST_APPEND else observe_registers)(facts, self._budget)
         return facts
 
@@ -207,7 +223,7 @@ class Analyser:
         """The facts for read uncommitted, where a write that was read may still have aborted."""
         if self._model != LIST_APPEND or not self._facts.saw_unconfirmed:
             return self._facts
-        return self._observed([*only_acknowledged(self._facts.transactions)])
+        return self._observed(Facts([*only_acknowledged(self._facts.transactions)]))
 
     def _of_visibility(self, level: Level) -> bool:
         """The tools that record only sessions define read committed by visibility as well."""
@@ -235,7 +251,10 @@ class Analyser:
         places = (it // graph.width for it in order)
         indexes = tuple(facts.transactions[it].index for it in places if it < len(facts.committed))
         lists = self._model == LIST_APPEND
-        return indexes if replays(facts.transactions, level, indexes, lists=lists) else None
+        recorded = self._recorded if facts.repeated else facts.transactions
+        if facts.repeated and self._of_visibility(level) and recorded != facts.transactions:
+            return None  # The replay confirms only read committed.
+        return indexes if replays(recorded, level, indexes, lists=lists) else None
 
     def _explain(self, name: str) -> None:
         """Counts the cycles of a violated level, and makes sure that it has a violation."""

@@ -57,12 +57,17 @@ _FLAWS: Mapping[str, tuple[str, tuple[str, ...]]] = {
 
 
 def analyse_compiled(
-    history: History, promise: str, levels: Mapping[str, Level], budget: Budget
+    history: History,
+    promise: str,
+    levels: Mapping[str, Level],
+    budget: Budget,
+    *,
+    repeats: bool = False,
 ) -> Analysis | None:
     """Decides the levels. None if the core is missing, or if Python must do the work.
 
-    This is so for predicates, for unusual values, and for a level that is not a main one and that
-    no other level decides.
+    This is so for predicates, for unusual or repeated values, and for a level that is not a main
+    one and that no other level decides.
 
     Raises:
         UsageError: a value was written twice.
@@ -78,7 +83,9 @@ def analyse_compiled(
     if core is None:
         return None
     if core.repeated is not None:
-        Facts([operations[it] for it in sorted({*core.repeated})])  # This raises the error.
+        if repeats and not core.has_lists:
+            return None
+        Facts([operations[it] for it in sorted({*core.repeated})]).require_unique_writes()
     return _Analyser(core, operations, levels).run(promise)
 
 

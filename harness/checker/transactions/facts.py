@@ -78,15 +78,12 @@ class Facts:
         gaps: for each key and query that did not find it, the query and the versions that match.
             It is unknown whether the query came before or after them.
         witness: for each list, the transaction whose read shows the order of its elements.
+        repeated: the keys and values that were written again, each with its second writer.
         saw_unconfirmed: whether a read returned a write that was not acknowledged.
     """
 
     def __init__(self, transactions: Sequence[Operation]) -> None:
-        """Indexes the writes.
-
-        Raises:
-            UsageError: a value was written twice.
-        """
+        """Indexes the writes."""
         self.transactions = transactions
         self.committed = [it.outcome is Outcome.OK and it.call.f != INIT for it in transactions]
         self.writer: dict[tuple[Value, Value], int] = {}
@@ -100,6 +97,7 @@ class Facts:
         self.versions: dict[Value, list[Chain]] = {}
         self.gaps: dict[Value, list[Chain]] = {}
         self.witness: dict[Value, int] = {}
+        self.repeated: dict[tuple[Value, Value], int] = {}
         self.saw_unconfirmed = False
         for place, transaction in enumerate(transactions):
             for name, key, value in steps_of(transaction):
@@ -115,6 +113,11 @@ class Facts:
         if other is None or self.aborted(other):  # A client may repeat an aborted transaction.
             self.writer[key, value] = place
         elif not self.aborted(place):
+            self.repeated.setdefault((key, value), place)
+
+    def require_unique_writes(self) -> None:
+        """Raises UsageError if a value was written twice."""
+        for (key, value), place in self.repeated.items():
             raise UsageError(
                 f"{show(value)} was written twice to {show(key)}, the second time in event "
                 f"{self.transactions[place].index}. Isolation levels can be checked only if all "

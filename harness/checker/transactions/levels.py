@@ -21,6 +21,8 @@ from harness.core.isolation import (
     SESSION,
     SNAPSHOT_ISOLATION,
     STRICT_SERIALIZABLE,
+    STRONG,
+    WITH_STRONG,
 )
 
 WW, WR, RW, PREDICATE_RW = "ww", "wr", "rw", "predicate-rw"
@@ -95,6 +97,9 @@ FURTHER: Mapping[str, Level] = {
     PREFIX: Level(PREFIX, Order.PROCESS),
 }
 """Levels that take quadratic time. They are decided only on request."""
+_IN_REAL_TIME = {STRONG + base: Level(base, Order.REALTIME) for base in WITH_STRONG}
+"""These levels are decided only on request too, because few databases promise them."""
+NEED_TIMES = frozenset({STRICT_SERIALIZABLE, *_IN_REAL_TIME})
 
 
 def levels_for(promise: str, *, sessions_only: bool) -> Mapping[str, Level]:
@@ -106,6 +111,7 @@ def levels_for(promise: str, *, sessions_only: bool) -> Mapping[str, Level]:
     levels = {
         **MAIN,
         **{name: it for name, it in FURTHER.items() if sessions_only or name == promise},
+        **{name: it for name, it in _IN_REAL_TIME.items() if name == promise},
     }
     if sessions_only:
         plain = (*_PLAIN, *FURTHER, promise)

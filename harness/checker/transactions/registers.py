@@ -141,7 +141,7 @@ def _dependencies(
     # Data is lost if each final read returned a version that an acknowledged write had replaced.
     final = [(it, read) for it in readers for read in readers[it] if facts.transactions[read].final]
     lost = [[it for it in children[version] if facts.acknowledged(it)] for version, _ in final]
-    if lost and all(lost):
+    if lost and all(lost) and not facts.repeated:  # Reads of repeated values were left out.
         (version, reader), writer = final[0], lost[0][0]
         value = facts.writes[key][writer][-1]
         facts.flaw(findings.LOST_WRITE, key, value, reader, writer, version, breaks=())

@@ -73,12 +73,11 @@ def _keeps_calls(
         elif it.outcome is Outcome.OK:
             last[it.process] = commits[it.index]
     if level.order is Order.REALTIME:
-        ordered = sorted(
-            (it for it in transactions if it.index in commits), key=lambda it: commits[it.index]
-        )
-        latest_call = min((it.start for it in ordered), default=0)
-        for it in ordered:
-            if it.end is not None and it.end < latest_call:
+        ran = [it for it in transactions if it.index in commits]
+        events = {at[it.index]: it for it in ran for at in (starts, commits)}
+        latest_call = min((it.start for it in ran), default=0)
+        for at, it in sorted(events.items()):
+            if it.end is not None and it.end < latest_call and at == commits[it.index]:
                 return False
             latest_call = max(latest_call, it.start)
     return True

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 
 from harness.checker.checks.isolation import Isolation
 from harness.checker.checks.results import counted
@@ -14,11 +15,12 @@ from harness.checker.transactions.explain import Proof, only_named
 from harness.checker.transactions.levels import Level, levels_for
 from harness.checker.transactions.minimize import Shrinker
 from harness.checker.transactions.summary import count_words, counts_for, kept_words
+from harness.core.columns import of_form
 from harness.core.extras import Extras
 from harness.core.isolation import READ_COMMITTED, level_words
-from harness.core.operations import History
+from harness.core.operations import History, Outcome
 from harness.core.protocols import Limits
-from harness.core.transactions import LIST_APPEND
+from harness.core.transactions import LIST_APPEND, TXN
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, Strength, Verdict
 
@@ -32,6 +34,12 @@ def result_of(
     """The result has one shrunk anomaly for each kind of violation that breaks the promise."""
     began = time.perf_counter()
     levels = levels_for(promise, sessions_only=history.sessions_only)
+    levels = {name: it for name, it in levels.items() if name in analysis.levels}
+    committed = len(
+        of_form(history.operations, lambda it: it.call.f == TXN and it.outcome is Outcome.OK)
+    )
+    if analysis.unambiguous is not None:
+        history = replace(history, operations=analysis.unambiguous)
     breaking, others = counts_for(analysis, promise), counts_for(analysis, None)
     extras = Extras(limits, len(history))
     explained = {
@@ -52,10 +60,10 @@ def result_of(
         parts.append(count_words(analysis, breaking))
     elif others:
         parts.append(f"{count_words(analysis, others)}, which {level_words(promise)} allows")
-    elif not analysis.reads_of_writes:
+    elif not analysis.reads_of_writes and analysis.unambiguous is None:
         parts.append("but no read returned a write of another transaction")
     elif verdict is Verdict.VALID:
-        parts[-1] += f" in {counted(len(history), 'transaction')}"
+        parts[-1] += f" in {counted(committed, 'committed transaction')}"
     figures: dict[str, Value] = {
         "transactions": len(history),
         "unordered_keys": analysis.unordered_keys,

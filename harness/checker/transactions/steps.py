@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 from typing import Any, cast
 
 from harness.core.errors import UsageError
 from harness.core.operations import Call, Operation, Outcome
+from harness.core.steps import as_steps
 from harness.core.transactions import (
     APPEND,
     CLOSED_PREDICATE,
@@ -39,6 +40,12 @@ def with_steps(operation: Operation, steps: Iterable[Step]) -> Operation:
     steps = tuple(steps)
     result = steps if operation.outcome is Outcome.OK else None
     return replace(operation, call=Call(operation.call.f, None, steps), result=result)
+
+
+def without_reads(operation: Operation, answers: Container[tuple[Value, Value]]) -> Operation:
+    """A transaction without the reads that returned one of these pairs of key and value."""
+    steps = [it for it in steps_of(operation) if it[0] != READ or it[1:] not in answers]
+    return operation if len(steps) == len(steps_of(operation)) else with_steps(operation, steps)
 
 
 def rows_of(answer: Value) -> tuple[tuple[Value, Value], ...]:
@@ -73,7 +80,7 @@ def model_of(operations: Iterable[Operation], given: str | None = None) -> str:
     Raises:
         UsageError: they use both lists and registers.
     """
-    names = {name for it in operations for name, _, _ in steps_of(it)} - {READ}
+    names = {name for it in operations for name, _, _ in as_steps(steps_of(it))} & _NAMES - {READ}
     if APPEND in names and len(names) > 1:
         raise UsageError("the transactions use both lists and registers. Record them separately")
     if APPEND in names or (not names and given == LIST_APPEND):

@@ -44,6 +44,8 @@ def kept_words(analysis: Analysis, levels: Mapping[str, Level]) -> str:
         keys = counted(analysis.unordered_keys, "key")
         words = f"{words}; " if kept else ""
         doubt = f"the order of {keys}" if analysis.unordered_keys else "what some reads saw"
+        if analysis.unambiguous is not None:
+            doubt = "the writer of values that were written twice"
         words += f"no violation of {listed(unknown)} found, but {doubt} is unknown"
     return words
 

@@ -240,7 +240,7 @@ def test_a_promise_must_fit_the_workload():
         (["[:w 1 2]", "[:r 1 nil]"], [], 1, "rw-register"),
         (["[:w 1 2]", "[:r 1 nil]"], ["--promise", "serializable"], 0, "rw-register"),
         (["[:w 1 2]", "[:w 1 2]", "[:r 1 2]"], [], 0, "multi-register"),
-        (["[:w 1 2]", "[:w 1 2]"], ["--promise", "serializable"], 2, None),
+        (["[:w 1 2]", "[:w 1 2]"], ["--promise", "serializable"], 0, "rw-register"),
         (["[:r 1 7]", "[:w 1 2]"], [], 0, "multi-register"),
         (["[:r 1 7]", "[:w 1 2]"], ["--model", "rw-register"], 1, "rw-register"),
     ],
@@ -262,7 +262,7 @@ def test_a_file_of_registers_gets_the_check_that_fits(
 def test_a_file_of_lists_is_held_to_serializable_by_default(options, code, tmp_path, capsys):
     events = (
         f"{{:process {at} :type {kind} :f :txn :value [{it}]}}"
-        for at, it in enumerate(["[:append 1 2]", "[:r 1 nil]"])
+        for at, it in enumerate(["[:append 1 2]", "[:r 1 nil]", "[:r 1 [2]]"])
         for kind in (":invoke", ":ok")
     )
     (path := tmp_path / "history.edn").write_text("\n".join(events))

@@ -152,23 +152,6 @@ def test_the_words_for_locks(
     assert words in ending.sentence
 
 
-@pytest.mark.parametrize("key", [None, "x"])
-def test_a_failed_read_of_a_missing_key_may_name_the_lost_value(key: Value, tmp_path: Path) -> None:
-    value = 5 if key is None else [key, 5]
-    asked = value if key is None else [key, None]
-    events = [
-        {"process": 0, "type": "invoke", "f": "write", "value": value},
-        {"process": 0, "type": "ok", "f": "write", "value": value},
-        {"process": 0, "type": "invoke", "f": "read", "value": asked},
-        {"process": 0, "type": "fail", "f": "read", "value": value, "error": "not-found"},
-    ]
-    path = tmp_path / "history.json"
-    path.write_text(json.dumps(events))
-    ending = judge(path, Choices()).record.ending
-    assert ending.outcome is RunOutcome.BROKEN
-    assert "read nil" in ending.sentence
-
-
 @pytest.mark.parametrize(
     ("last", "outcome"), [([6, 4], RunOutcome.PASSED), ([6], RunOutcome.BROKEN)]
 )

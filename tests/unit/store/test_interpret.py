@@ -73,12 +73,15 @@ def test_only_some_errors_are_a_mismatch(error: str, kept: str | None) -> None:
     assert history.operations[0].error == kept
 
 
-def test_a_read_of_a_missing_key_returned_nil() -> None:
+def test_a_failed_read_stays_failed() -> None:
     call = "{:process 1 :type :invoke :f :read :value [5 nil]}"
     failed = "{:process 1 :type :fail :f :read :value [5 nil] :error"
     history = edn(f'{call} {failed} [:key-does-not-exist "5"]}} {call} {failed} :no-leader}}')
-    assert summary(history) == [("read → nil", "ok", None), ("read", "fail", "no-leader")]
-    assert "a read that failed because there was no such key" in history.warnings[-1]
+    assert summary(history) == [
+        ("read", "fail", '[:key-does-not-exist "5"]'),
+        ("read", "fail", "no-leader"),
+    ]
+    assert "failed reads are not judged" in history.warnings[-1]
 
 
 def test_the_nemesis_is_not_a_client() -> None:
@@ -207,7 +210,6 @@ BACK = "{:process 1 :type :invoke :f :read :time 3} {:process 0 :type :invoke :f
         ("{:valid? true, :results {}}", "result of a check, not a history"),
         ('{:name "etcd", :nodes ["n1"], :history []}', "map of a test, not a history"),
         ("[1 :invoke :write 3] [0 :invoke :read nil] [0 :ok :read {:a 1 :b 2}]", "several objects"),
-        ("[1 :invoke :transfer {:from 0 :to 1 :amount 5}] [0 :invoke :read nil]", "of a bank"),
     ],
 )
 def test_errors_have_line_and_column(text: str, error: str) -> None:

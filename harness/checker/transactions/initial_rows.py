@@ -1,0 +1,119 @@
+"""Finds the data that a database may have had before the first recorded transaction."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice, takewhile
+from math import inf
+from typing import NamedTuple
+
+from harness.checker.checks.losses import successful
+from harness.checker.transactions.projection import written
+from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
+from harness.core.columns import between, samples
+from harness.core.findings import GARBAGE_READ
+from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.transactions import INIT, READ, SELECT, WRITE
+from harness.core.values import Value, show
+from harness.core.verdict import CheckResult
+
+_NAMED = 3
+_NEAR = 1000
+"""This number of transactions before a wrong read usually show that its key began empty."""
+
+
+class Assumed(NamedTuple):
+    """The transactions if there was initial data, and this data in words.
+
+    ``likely`` means that the history may pass with this assumption.
+    """
+
+    operations: Sequence[Operation]
+    words: str
+    likely: bool
+
+
+def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assumed | None:
+    """The initial data that may explain the violations in ``result``. None if there is none."""
+    if INIT in history.called() or history.sessions_only:
+        return None
+    empty = any(answer in (None, ()) for _, answer in _reads(samples(history.operations)))
+    if empty and (lists or not _may_be_initial(history, result)):
+        return None
+    transactions = [*checked(history.operations)]
+    rows = _beginnings(transactions) if lists else _values(transactions, empty=empty)
+    if not rows:
+        return None
+    words = ", ".join(f"key {show(it)} held {show(rows[it]):.40}" for it in islice(rows, _NAMED))
+    words += " at first" + (f" ({len(rows):,} keys in all)" if len(rows) > _NAMED else "")
+    if lists:
+        return Assumed([_without(rows, it) for it in transactions], words, likely=False)
+    steps = tuple((WRITE, *it) for it in rows.items())
+    first, index = transactions[0], max(it.index for it in transactions) + 1
+    call = Call(INIT, None, steps)
+    init = Operation(index, first.process, call, Outcome.OK, first.start, first.start, steps)
+    return Assumed([init, *transactions], words, likely=not empty)
+
+
+def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
+    """The key and the answer of each read."""
+    for name, key, value in (step for it in successful(transactions) for step in steps_of(it)):
+        yield from rows_of(value) if name == SELECT else [(key, value)] * (name == READ)
+
+
+def _may_be_initial(history: History, result: CheckResult) -> bool:
+    """Whether a value was read but never written, and its key was not empty shortly before."""
+    for anomaly in result.anomalies:
+        if anomaly.kind == GARBAGE_READ:
+            near = between(history.operations, "start", high=anomaly.at_ns or 0)[-_NEAR:]
+            return (anomaly.key, None) not in _reads(near)
+    return GARBAGE_READ in result.figures
+
+
+def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value, Value]:
+    """The first value of each register that had one. ``empty``: whether some registers had none.
+
+    A value that was never written counts if it was read before the first commit to its key. If no
+    register was empty, these values and 0 count for the other registers too.
+    """
+    began: dict[tuple[Value, Value], int] = {}
+    changed: dict[Value, float] = defaultdict(lambda: inf)
+    for it in transactions:
+        for key, value in written(steps_of(it)):
+            began.setdefault((key, value), it.start)
+            if it.outcome is Outcome.OK:
+                changed[key] = min(changed[key], it.end or 0)
+    early: dict[Value, Value] = {}
+    unexplained: dict[Value, list[Value]] = defaultdict(list)
+    for it in transactions:
+        for key, value in _reads([it]):
+            if (it.end or 0) < began.get((key, value), inf):
+                unexplained[key].append(value)
+                if (key, value) not in began and it.start <= changed[key]:
+                    early.setdefault(key, value)
+    usual = set() if empty else {0, *early.values()}
+    rows = {key: value for key, value in _reads(transactions) if value in usual}
+    rows |= early
+    rows |= {key: it for key, some in unexplained.items() for it in some[:1] if it in usual}
+    return {key: it for key, it in rows.items() if None not in unexplained[key]}
+
+
+def _beginnings(transactions: Sequence[Operation]) -> Mapping[Value, Value]:
+    """The elements that were never appended, if all reads of each list begin with the same ones."""
+    appended = written(step for it in transactions for step in steps_of(it))
+
+    def unwritten(key: Value, elements: Iterable[Value]) -> tuple[Value, ...]:
+        return tuple(takewhile(lambda it: (key, it) not in appended, elements))
+
+    found = [(key, unwritten(key, list_of(answer))) for key, answer in _reads(transactions)]
+    rows = dict(found)
+    return rows if len(found) > 1 and all(it and it == rows[key] for key, it in found) else {}
+
+
+def _without(beginnings: Mapping[Value, Value], transaction: Operation) -> Operation:
+    steps = (
+        (name, key, list_of(value)[len(list_of(beginnings.get(key))) :] if name == READ else value)
+        for name, key, value in steps_of(transaction)
+    )
+    return with_steps(transaction, steps)

@@ -1,0 +1,198 @@
+"""Finds lost data in recorded transactions, whose final reads are not marked as those of runs are.
+
+The last reads of a key are those that began after its last commit. Most levels allow them to return
+old data. So a write that all of them lack is lost only if a slow replica is no likely explanation
+(docs/transactions.md).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import takewhile
+from math import inf
+from typing import NamedTuple
+
+from harness.checker.checks.isolation import check_isolation
+from harness.checker.checks.losses import LOAD_READS, READ_BACK, successful
+from harness.checker.checks.results import counted
+from harness.checker.transactions.analysis import Violation
+from harness.checker.transactions.explain import Proof
+from harness.checker.transactions.minimize import Part
+from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of
+from harness.core import findings
+from harness.core.columns import between, keys_changed_by, latest, of_form, samples
+from harness.core.gc_control import gc_disabled
+from harness.core.isolation import STRICT_SERIALIZABLE, level_words
+from harness.core.operations import History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
+from harness.core.steps import only_reads
+from harness.core.transactions import LIST_APPEND, READ, TXN, Step
+from harness.core.units import SECOND
+from harness.core.values import Value, show
+from harness.core.verdict import Anomaly, CheckResult, Verdict, plain_result
+
+TAIL = 1000
+"""A key counts if it was read after all changes, or by this number of transactions before them."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedIsolationCheck:
+    """Checks the isolation level ``name`` with :func:`check_isolation`, and then the last reads."""
+
+    name: str
+    repeats: bool
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+        """The verdict is unknown if the last reads lack data, but do not prove that it is lost."""
+        history, model = evidence.history, evidence.model
+        result = plain_result(
+            check_isolation(history, self.name, limits=limits, model=model, repeats=self.repeats)
+        )
+        if (
+            result.verdict is Verdict.INVALID
+            or result.strength is None
+            or result.strength.levels.get(STRICT_SERIALIZABLE) in (None, Verdict.VALID)
+            or any(it.final for it in samples(history.operations))
+        ):
+            return result
+        with gc_disabled():
+            gaps = [*_Ending(history, lists=model == LIST_APPEND).gaps()]
+        if lost := [it for it in gaps if it.proven]:
+            shown = lost[0].anomaly(lists=model == LIST_APPEND)
+            count = counted(len(lost), str(findings.finding(shown.kind)))
+            return replace(
+                result,
+                verdict=Verdict.INVALID,
+                reason=f"held to {level_words(self.name)}; {result.strength.sentence}; {count}",
+                anomalies=(shown,),
+                figures={**result.figures, shown.kind: len(lost), "violations": len(lost)},
+                limit=None,
+                strength=replace(result.strength, anomaly=None),
+            )
+        for (writer, (_, key, value)), *_ in gaps:
+            words = (
+                f"{result.reason}. But the last reads of key {show(key)} lack {show(value)}, which "
+                f"event {writer.index} committed. It is lost, or the node that answered is behind. "
+                "At the end, wait and then read each key from every node"
+            )
+            return replace(result, verdict=Verdict.UNKNOWN, reason=words)
+        return result
+
+
+_Access = tuple[Operation, Step]
+
+
+def _clients(reads: Sequence[_Access]) -> set[int]:
+    return {it.process for it, _ in reads}
+
+
+class _Gap(NamedTuple):
+    """A committed write, and one of the last reads, which all lack it."""
+
+    write: _Access
+    read: _Access
+    proven: bool
+
+    def anomaly(self, *, lists: bool) -> Anomaly:
+        (writer, write), (reader, read) = self.write, self.read
+        name = findings.LOST_ELEMENT if lists else findings.LOST_WRITE
+        violation = Violation(name, frozenset(), (reader, writer), (), *write[1:])
+        empty = (READ, read[1], () if lists else None)
+        parts = Part(writer, [(write, write)]), Part(reader, [(read, empty)])
+        return Proof(violation, parts, lists=lists).anomaly()
+
+
+@dataclass(slots=True)
+class _Key:
+    """The writes of a key that may have committed, and its answered reads."""
+
+    writes: list[_Access] = field(default_factory=list)
+    reads: list[_Access] = field(default_factory=list)
+
+    def lacking(self, last: Sequence[_Access], *, lists: bool) -> Iterator[tuple[_Access, bool]]:
+        """The commits that these reads lack, and whether the reads have a later one."""
+        read = {it for _, (_, _, answer) in last for it in (list_of(answer) if lists else [answer])}
+        seen = [it for it, step in self.writes if step[2] in read]
+        others = [it for it in self.writes if it[0].outcome is Outcome.OK and it[1][2] not in read]
+        if lists:
+            newest = max((it.start for it in seen), default=-inf)
+            yield from ((it, (it[0].end or 0) < newest) for it in others)
+        elif others and all(it.end is not None and it.end < others[-1][0].start for it in seen):
+            yield others[-1], False
+
+
+class _Ending:
+    """The end of a history of transactions."""
+
+    def __init__(self, history: History, *, lists: bool) -> None:
+        self._history, self._lists = history, lists
+        self._transactions = of_form(
+            history.operations, lambda it: it.call.f == TXN and it.outcome is not Outcome.FAIL
+        )
+        done = successful(self._transactions)
+        commits = of_form(done, lambda it: not only_reads(it.call))
+        self._quiet = max((it.end or 0 for it in latest(commits, "end")), default=0)
+        readers = of_form(done, lambda it: any(step[0] == READ for step in steps_of(it)))
+        earlier = between(readers, "start", high=self._quiet)
+        self._has_load = len(earlier) >= LOAD_READS
+        self._tail = readers[max(0, len(earlier) - TAIL) :]
+        self._nodes = {it.node for it in samples(readers)} - {None}
+        self._commits = commits
+
+    def gaps(self) -> Iterator[_Gap]:
+        """The writes that are lost, or may be."""
+        keys, read_back = self._keys()
+        for key in keys:
+            since = max((it.end or 0 for it, _ in key.writes), default=inf)
+            if last := [it for it in key.reads if it[0].start > since]:
+                yield from [*self._never_read(key, last, read_back)] or self._vanished(key, last)
+
+    def _never_read(self, key: _Key, last: Sequence[_Access], read_back: bool) -> Iterator[_Gap]:
+        """The writes that none of the last reads has."""
+        final = [it for it in last if it[0].start > self._quiet]
+        for write, overtaken in key.lacking(last, lists=self._lists):
+            old = self._is_old(write[0], last[-1][0], overtaken=overtaken)
+            several = len(_clients(last if old else final)) > 1
+            if overtaken or several or read_back or (old and self._has_load):
+                yield _Gap(write, last[-1], old and (overtaken or self._are_everywhere(final)))
+
+    def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
+        """The writes that were still there after the last commit, and then no longer."""
+        same = [*takewhile(lambda it: it[1] == last[-1][1], reversed(last))]
+        if len(same) < len(last) and self._are_everywhere(same):
+            for write, _ in key.lacking(same, lists=self._lists):
+                if self._is_old(write[0], last[-1][0], overtaken=True):
+                    yield _Gap(write, last[-1], _clients(same) == _clients(last))
+
+    def _are_everywhere(self, reads: Sequence[_Access]) -> bool:
+        return len(_clients(reads)) > 1 and self._nodes <= {it.node for it, _ in reads}
+
+    def _keys(self) -> tuple[Sequence[_Key], bool]:
+        """The keys that count, and whether all changed keys were read after all changes."""
+        keys: dict[Value, _Key] = defaultdict(_Key)
+        for it in checked(self._tail):
+            for step in (step for step in steps_of(it) if step[0] == READ):
+                keys[step[1]].reads.append((it, step))
+        read = {step[1]: it.start for it in self._tail for step in steps_of(it) if step[0] == READ}
+        for at in range(0, len(self._transactions), TAIL):
+            # Most parts of a long history have none of these keys, and need no Python objects.
+            part = self._transactions[at : at + TAIL]
+            if keys_changed_by(part).isdisjoint(read):
+                continue
+            for it in checked(part):
+                for step in steps_of(it):
+                    if step[0] in WRITES and step[1] in keys:
+                        keys[step[1]].writes.append((it, step))
+        changed = keys_changed_by(self._commits)
+        enough = self._lists or len(changed) >= READ_BACK
+        return [*keys.values()], enough and all(read.get(it, -inf) > self._quiet for it in changed)
+
+    def _is_old(self, writer: Operation, reader: Operation, *, overtaken: bool) -> bool:
+        """Whether a read came too long after a commit to be just the end of a load."""
+        age = reader.start - (writer.end or 0)
+        half = (reader.start - self._transactions[0].start) // 2
+        return not self._has_load or age > (
+            min(SECOND, half) if overtaken and self._history.timed else half
+        )
