@@ -13,10 +13,13 @@ if [ ! -e data/pg ]; then
     if [ "$address" = "$primary" ]; then
         initdb --username=postgres --auth=trust --no-locale data/new
         echo 'host all,replication all samenet trust' >>data/new/pg_hba.conf
+        sync data/new/pg_hba.conf
     else
         until pg_basebackup -h "$primary" -U postgres -c fast -R -D data/new; do sleep 0.2; done
     fi
     mv data/new data/pg
+    # PostgreSQL syncs its own files, but a power loss would undo the changes of this script.
+    sync data .
 fi
 # Transactions of the workloads often deadlock. By default, each deadlock would last a second.
 exec postgres -D data/pg -h "$address" -k '' -c wal_keep_size=1GB -c deadlock_timeout=50 \
