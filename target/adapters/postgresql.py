@@ -37,6 +37,9 @@ postgresql:
   parameters: {{unix_socket_directories: ''}}
 """
 
+# Each statement names the column harness_key, so it fails on a table that the harness did not make.
+_INSERT = "INSERT INTO harness_store (harness_key, value) VALUES (%s, %s)"
+
 
 class Table:
     """A connection to one server. Only the primary answers, because replicas can have old data."""
@@ -49,12 +52,15 @@ class Table:
             host=host, port=port, user="postgres", autocommit=True, connect_timeout=4
         )
         with suppress(psycopg.Error, Failed):  # a replica, or another client creates it
-            self._run("CREATE TABLE IF NOT EXISTS store (key text PRIMARY KEY, value int)")
+            self._run(
+                "CREATE TABLE IF NOT EXISTS harness_store (harness_key text PRIMARY KEY, value int)"
+            )
 
     def read(self, key: str) -> int | None:
         """The value of a key. None if there is none."""
         found = self._run(
-            "SELECT pg_is_in_recovery(), (SELECT value FROM store WHERE key = %s)", key
+            "SELECT pg_is_in_recovery(), (SELECT value FROM harness_store WHERE harness_key = %s)",
+            key,
         ).fetchone()
         if found[0]:
             raise Failed("a replica")
@@ -62,15 +68,15 @@ class Table:
 
     def write(self, key: str, value: int) -> None:
         """Writes a key. Returns when the write is committed."""
-        set_it = "ON CONFLICT (key) DO UPDATE SET value = excluded.value"
-        self._run(f"INSERT INTO store VALUES (%s, %s) {set_it}", key, value)
+        set_it = "ON CONFLICT (harness_key) DO UPDATE SET value = excluded.value"
+        self._run(f"{_INSERT} {set_it}", key, value)
 
     def cas(self, key: str, old: int | None, new: int) -> bool:
         """Writes a key if it has the expected value. Returns whether it did."""
         if old is None:
-            made = "INSERT INTO store VALUES (%s, %s) ON CONFLICT DO NOTHING"
+            made = f"{_INSERT} ON CONFLICT DO NOTHING"
             return bool(self._run(made, key, new).rowcount)
-        change = "UPDATE store SET value = %s WHERE key = %s AND value = %s"
+        change = "UPDATE harness_store SET value = %s WHERE harness_key = %s AND value = %s"
         return bool(self._run(change, new, key, old).rowcount)
 
     def leader(self) -> bool:
