@@ -75,21 +75,25 @@ class Interleaving:
     exact: bool
 
 
-def interleave(anomaly: Anomaly, operations: Mapping[int, Operation], level: str) -> Interleaving:
+def interleave(
+    anomaly: Anomaly, operations: Mapping[int, Operation], level: str, *, as_timed: bool = False
+) -> Interleaving:
     """Orders the statements of the transactions of an anomaly.
 
     Args:
         anomaly: a violation with transactions.
         operations: the operations of these transactions by index, as far as they are known.
         level: the isolation level at which the transactions begin.
+        as_timed: whether transactions that did not overlap in the run must keep their order.
     """
     facts = _Facts(anomaly, operations)
     timed = [*facts.sessions, *facts.real_time]
+    kept = timed if as_timed else facts.sessions
     # If the level forbids the answers, the database behaved as at another level.
     for given, actual in (
-        (facts.sessions, level),
-        (facts.sessions, READ_COMMITTED),
-        (facts.sessions, REPEATABLE_READ),
+        (kept, level),
+        (kept, READ_COMMITTED),
+        (kept, REPEATABLE_READ),
         (timed, READ_UNCOMMITTED),
     ):
         order = facts.order(given, actual)
@@ -136,6 +140,11 @@ def places(dependency: Dependency, transactions: Sequence[ShownTransaction]) -> 
 def is_read(step: Step) -> bool:
     """Whether a step reads a key or a predicate."""
     return step[0] in (READ, SELECT)
+
+
+def asked_of(predicate: Value) -> Value:
+    """The value that a read by predicate asks for."""
+    return predicate[-1] if isinstance(predicate, tuple) and predicate else None
 
 
 def rows_of(answer: Value) -> dict[Value, Value]:
@@ -255,7 +264,7 @@ class _Facts:
     def _learn_from(self, read: Event) -> None:
         f, key, answer = self.steps[read]
         if f == SELECT:
-            wanted = key[-1] if isinstance(key, tuple) and key else None
+            wanted = asked_of(key)
             for row, writes in self.writes.items():
                 visible = {it: wanted if self._value(it) == wanted else None for it in writes}
                 self._of_register(read, rows_of(answer).get(row), visible)

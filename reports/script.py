@@ -4,20 +4,24 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
+from hashlib import sha256
+from itertools import groupby
 from string import ascii_uppercase
 
 from harness.core import sql
 from harness.core.errors import UsageError
 from harness.core.isolation import (
     ASKABLE,
-    REPEATABLE_READ,
     SERIALIZABLE,
     SESSION,
     SNAPSHOT_ISOLATION,
 )
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.plan import Plan, RunSpec
+from harness.core.sql_script import REPLICA, Line, Script, answer_words
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
@@ -25,21 +29,25 @@ from harness.reports.interleaving import (
     BEGIN,
     END,
     Event,
+    asked_of,
     interleave,
     is_read,
     rows_of,
 )
+from harness.reports.serial_orders import may_be_serial
 from harness.reports.words import clean, counted, joined, shorten
 
-TABLE = "harness_example"
-"""The script has its own table, so that it does not remove the data of the run."""
-
-REPLICA = "the replica"
-
 WIDTH = 76
+LONGEST_HOST = 253
 MOST_STATEMENTS = 100
 LARGEST = 2**63 - 1
 """The largest number that a column can hold."""
+
+_ENDS = {
+    Outcome.OK: (sql.COMMIT, ""),
+    Outcome.FAIL: (sql.ROLLBACK, "in the run, it was reported as failed"),
+    Outcome.INFO: (sql.COMMIT, "in the run, its outcome was unknown"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +71,10 @@ class Database:
         dialect = sql.dialect_of_url(spec.sql) if spec.sql else sql.POSTGRESQL
         plain = promise.removeprefix(SESSION)
         nearest = plain if plain in ASKABLE or "serializable" in plain else SNAPSHOT_ISOLATION
+        if dialect.promise(nearest) != nearest:  # The level of this name promises something else.
+            nearest = SERIALIZABLE
         wanted = spec.isolation or (SERIALIZABLE if spec.sql else nearest)
-        level = wanted if wanted in dialect.levels else SERIALIZABLE
+        level = wanted if wanted in dialect.levels else dialect.default_level
         return cls(dialect, level, bool(spec.sql_replica))
 
     def server(self, operation: Operation | None) -> str:
@@ -74,28 +84,49 @@ class Database:
         steps = operation.call.value if isinstance(operation.call.value, tuple) else ()
         reads = all(isinstance(it, tuple) and it[0] in (READ, SELECT) for it in steps)
         at_replica = self.replica and reads and not operation.final
-        return REPLICA if at_replica else shorten(operation.node or "", 24)
+        return REPLICA if at_replica else shorten(operation.node or "", LONGEST_HOST)
 
     def begin(self, server: str) -> tuple[str, ...]:
-        """The statements that begin a transaction. A standby of PostgreSQL refuses serializable."""
-        refused = (self.dialect, self.level, server) == (sql.POSTGRESQL, SERIALIZABLE, REPLICA)
-        return self.dialect.begin(REPEATABLE_READ if refused else self.level)
+        """The statements that begin a transaction."""
+        return self.dialect.begin(self.dialect.level_at(self.level, standby=server == REPLICA))
 
 
 def script(
     anomaly: Anomaly, operations: Mapping[int, Operation], database: Database, why: Sequence[str]
 ) -> str:
-    """The text of the script. Empty if it would be too long, or there is no SQL for a step.
+    """The text of the script. Empty if there is none (:func:`playable`).
 
     ``operations`` has the operations of the anomaly's transactions by index. ``why`` are the
     sentences that say what is wrong.
     """
+    found = _convincing(anomaly, operations, database)
+    return "\n".join(found.text(why)) + "\n" if found else ""
+
+
+def playable(
+    anomaly: Anomaly, operations: Mapping[int, Operation], database: Database
+) -> Script | None:
+    """The script as data.
+
+    None if it is too long, there is no SQL for a step, or a correct database can give its answers.
+    """
+    found = _convincing(anomaly, operations, database)
+    return Script(found.table, found.lines) if found else None
+
+
+def _convincing(
+    anomaly: Anomaly, operations: Mapping[int, Operation], database: Database
+) -> _Script | None:
     if sum(len(it.steps) + 2 for it in anomaly.transactions) > MOST_STATEMENTS:
-        return ""
-    try:
-        return "\n".join(_Script(anomaly, operations, database).lines(why)) + "\n"
-    except UsageError:
-        return ""
+        return None
+    # A free order repeats more anomalies. But some answers, such as those that show lost data, are
+    # wrong only because of their time.
+    for as_timed in (False, True):
+        with suppress(UsageError):
+            made = _Script(anomaly, operations, database, as_timed=as_timed)
+            if not may_be_serial(anomaly.transactions, made.order.events, [*made.final_reads()]):
+                return made
+    return None
 
 
 class _Numbers:
@@ -122,25 +153,36 @@ class _Numbers:
 
 class _Script:
     def __init__(
-        self, anomaly: Anomaly, operations: Mapping[int, Operation], database: Database
+        self,
+        anomaly: Anomaly,
+        operations: Mapping[int, Operation],
+        database: Database,
+        *,
+        as_timed: bool,
     ) -> None:
         self.anomaly, self.operations, self.database = anomaly, operations, database
         self.transactions = {it.index: it for it in anomaly.transactions}
         steps = [step for it in anomaly.transactions for step in it.steps]
         self.lists = any(f == APPEND or (f == READ and type(it) is tuple) for f, _, it in steps)
-        self.table = (sql.LISTS if self.lists else sql.REGISTERS)._replace(name=TABLE)
+        # A shell continues after an error, so only the name can keep the user's tables safe.
+        name = f"harness_{sha256(ascii((anomaly.at_ns, steps)).encode()).hexdigest()[:10]}"
+        self.table = (sql.LISTS if self.lists else sql.REGISTERS)._replace(name=name)
         rows = [row for step in steps for row in self._rows(step)]
         self.key = _Numbers([key for key, _ in rows])
         self.value = _Numbers([value for _, value in rows])
-        level = database.dialect.promises.get(database.level, database.level)
-        self.order = interleave(anomaly, operations, level)
+        level = database.dialect.promise(database.level)
+        self.order = interleave(anomaly, operations, level, as_timed=as_timed)
         self.sessions = self._sessions()
+        writers = (it for it in self.sessions if self._node(it) != REPLICA)
+        self.first = next(((self.sessions[it], self._node(it)) for it in writers), ("0", ""))
+        """The session that creates the table, and its server."""
+        self.lines = tuple(self._lines())
 
     def _rows(self, step: Step) -> list[tuple[Value, Value]]:
         """The keys and values in a step."""
         f, key, value = step
         if f == SELECT:
-            return [(None, _asked(key)), *rows_of(value).items()]
+            return [(None, asked_of(key)), *rows_of(value).items()]
         elements = value if self.lists and f == READ and isinstance(value, tuple) else (value,)
         return [(key, it) for it in elements or (None,)]
 
@@ -176,30 +218,26 @@ class _Script:
     def _node(self, index: int) -> str:
         return self.database.server(self.operations.get(index))
 
-    def _session(self, index: int) -> str:
-        """Names the session of a transaction, and its server if not all have the same one."""
-        several = len({*map(self._node, self.transactions)}) > 1 or self._node(index) == REPLICA
-        where = f" at {self._node(index)}" if several and self._node(index) else ""
-        return f"-- Session {self.sessions[index]}{where}"
+    def _heading(self, session: str, server: str, part: str) -> str:
+        """Names a session, and its server if not all have the same one."""
+        several = len({*map(self._node, self.transactions)}) > 1 or server == REPLICA
+        where = f" at {server}" if several and server else ""
+        who = f"Session {session}{where}" if session in self.sessions.values() else "At the primary"
+        return f"-- {who}: {part}"
 
-    def lines(self, why: Sequence[str]) -> Iterator[str]:
+    def text(self, why: Sequence[str]) -> Iterator[str]:
         """The introduction, the set-up, the transactions, and what is wrong."""
         for paragraph in self._introduction():
             yield from _comment(paragraph)
-        writers = (it for it in self.sessions if self._node(it) != REPLICA)
-        first = next(map(self._session, writers), "-- At the primary")
-        yield from ("", f"{first}: set-up")
-        yield from (f"{it};" for it in self.database.dialect.schema(self.table))
-        last = None
-        for event in self.order.events:
-            if event.of != last:
-                name = shorten(self.transactions[event.of].name, 40)
-                yield from ("", f"{self._session(event.of)}: {name}")
-            last = event.of
-            yield from self._event(event)
-        if reads := [*self._final_reads()]:
-            yield from ("", f"{first}: the order of the writes", *reads)
-        yield ""
+        drop = f"DROP TABLE IF EXISTS {self.table.name};"
+        yield from ("", self._heading(*self.first, "set-up"), drop)
+        yield f"{self.database.dialect.create(self.table)};"
+        for heading, lines in groupby(self.lines, lambda it: self._heading(*it[:3])):
+            yield from ("", heading)
+            for line in lines:
+                comment = f"  -- {line.comment}{line.answer or ''}" if line.comment else ""
+                yield from (f"{it};{comment}" for it in self._statements(line))
+        yield from ("", self._heading(*self.first, "clean-up"), drop, "")
         yield "-- If all statements succeed with these answers, this is what is wrong:"
         for sentence in why:
             yield from _comment(sentence)
@@ -227,25 +265,32 @@ class _Script:
             if pairs:
                 yield f"{noun} are renumbered: {joined((*pairs,), 'and', most=20)}."
 
-    def _event(self, event: Event) -> Iterator[str]:
-        transaction = self.transactions[event.of]
-        if event.place == BEGIN:
-            yield from (f"{it};" for it in self.database.begin(self._node(event.of)))
-            if event.of in self.order.snapshots:
-                read = self.database.dialect.statement((READ, self.key.unused(), None), self.table)
-                yield f"{read.with_literals()};  -- takes the snapshot"
-        elif event.place == END:
-            yield {
-                Outcome.OK: f"{sql.COMMIT};",
-                Outcome.FAIL: f"{sql.ROLLBACK};  -- in the run, it was reported as failed",
-                Outcome.INFO: f"{sql.COMMIT};  -- in the run, its outcome was unknown",
-            }[transaction.outcome]
-        else:
-            step = transaction.steps[event.place]
-            answered = is_read(step) and transaction.outcome is Outcome.OK
-            yield self._statement(step) + (f"  -- saw: {self._answer(step)}" if answered else "")
+    def _statements(self, line: Line) -> tuple[str, ...]:
+        if not isinstance(line.action, str):
+            return (self.database.dialect.statement(line.action, self.table).with_literals(),)
+        return self.database.begin(line.server) if line.action == sql.BEGIN else (line.action,)
 
-    def _final_reads(self) -> Iterator[str]:
+    def _lines(self) -> Iterator[Line]:
+        for index, place in self.order.events:
+            transaction = self.transactions[index]
+            name = shorten(transaction.name, 40)
+            line = partial(Line, self.sessions[index], self._node(index), name)
+            if place == BEGIN:
+                yield line(sql.BEGIN)
+                if index in self.order.snapshots:
+                    yield line((READ, self.key.unused(), None), comment="takes the snapshot")
+            elif place == END:
+                action, comment = _ENDS[transaction.outcome]
+                yield line(action, comment=comment)
+            elif is_read(step := transaction.steps[place]) and transaction.outcome is Outcome.OK:
+                yield line(self._numbered(step), self._answer(step), "saw: ")
+            else:
+                yield line(self._numbered(step))
+        for step in self.final_reads():
+            part = "the order of the writes"
+            yield Line(*self.first, part, self._numbered(step), self._answer(step), "expect: ")
+
+    def final_reads(self) -> Iterator[Step]:
         """Reads that show the order of the writes, if the proof depends on it."""
         keys = dict.fromkeys(it.key for it in self.anomaly.cycle if it.kind == "ww")
         done = [
@@ -257,28 +302,25 @@ class _Script:
         for key in keys:
             writes = [it for it in done if it[1] == key and not is_read(it)]
             values = tuple(None if f == DELETE else value for f, _, value in writes)
-            step = (READ, key, values if self.lists else (None, *values)[-1])
-            yield f"{self._statement(step)}  -- expect: {self._answer(step)}"
+            yield READ, key, values if self.lists else (None, *values)[-1]
 
-    def _statement(self, step: Step) -> str:
+    def _numbered(self, step: Step) -> Step:
+        """A step with numbers that the table can hold. Raises UsageError if it has no SQL."""
         f, key, value = step
         if f == SELECT and isinstance(key, tuple) and key:
             step = f, (*key[:-1], self.value(key[-1])), None
         else:
             step = f, self.key(key), None if is_read(step) else self.value(value)
-        return self.database.dialect.statement(step, self.table).with_literals() + ";"
+        self.database.dialect.statement(step, self.table)
+        return step
 
     def _answer(self, read: Step) -> str:
         """The answer of a read as the database's shell shows it."""
         rows = [(self.key(key), self.value(it)) for key, it in self._rows(read) if it is not None]
         if read[0] == SELECT:
             found = sorted(rows[1:], key=lambda it: it[0] if isinstance(it[0], int) else 0)
-            return " ".join(f"({key}, {value})" for key, value in found) or "no row"
-        return ",".join(str(value) for _, value in rows) or "no row"
-
-
-def _asked(predicate: Value) -> Value:
-    return predicate[-1] if isinstance(predicate, tuple) and predicate else None
+            return answer_words([[*map(str, it)] for it in found])
+        return answer_words([[",".join(str(value) for _, value in rows)]])
 
 
 def _comment(text: str) -> list[str]:

@@ -299,6 +299,14 @@ class ChecksClient(Protocol):
 
 
 @runtime_checkable
+class LeavesData(Protocol):
+    """A target whose data may outlive the run."""
+
+    async def release_data(self, cluster: Cluster) -> None:
+        """Lets later runs replace the data. It is called however the run ends."""
+
+
+@runtime_checkable
 class Reservable(Protocol):
     """A target that already runs, and that two runs must not use at the same time."""
 

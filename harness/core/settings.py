@@ -40,7 +40,7 @@ _SECRETS_IN_TEXT = (
     r"(?s)(://).*(?=@)",
     r"((?<!\S)[\w.-]+:)(?!//)\S+(?=@)",
     rf"""(?i)((?:{_SECRET})[\w-]*["']?\s*[=:]\s*|(?<!\S)--[\w-]*(?:{_SECRET})\w*\s+|bearer\s+)"""
-    r"""(?:b?"[^"]*"|b?'[^']*'|[(\[].*|(?:bearer\s+|basic\s+)?[^\s&]+)""",
+    r"""(?:b?"[^"]*"|b?'[^']*'|[(\[].*|(?:bearer\s+|basic\s+)?(?:[^\s&]|&(?!\w+=))+)""",
 )
 """The first group of each pattern is the text before the secret."""
 
@@ -109,6 +109,15 @@ def has_settings(owner: object) -> bool:
     except (TypeError, ValueError):
         return False
     return True
+
+
+def without_secrets_of(arguments: Iterable[str], message: str) -> str:
+    """Hides the passwords of URLs in a message that quotes the arguments of a command."""
+    for argument in arguments:
+        if found := re.search(r"(?is)://.*(?::.*@|passw(?:or)?d=).*", argument):
+            for quoted in (found[0], repr(found[0])[1:-1]):
+                message = message.replace(quoted, f"://{HIDDEN}")
+    return message
 
 
 def _value(name: object, value: object, depth: int = 0) -> str:

@@ -6,6 +6,7 @@ for the database's shell. A list is stored as text with commas, such as ``1,4,7`
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -30,7 +31,8 @@ from harness.core.transactions import (
 )
 from harness.core.values import Value
 
-COMMIT, ROLLBACK = "COMMIT", "ROLLBACK"
+BEGIN, COMMIT, ROLLBACK = "BEGIN", "COMMIT", "ROLLBACK"
+ASK_VERSION = "SELECT version()"
 
 
 class Table(NamedTuple):
@@ -75,7 +77,10 @@ class Dialect:
         name: the scheme of its URLs.
         title, shell: the names of the database and of its command-line client.
         port: the default port. 0 if there is no server.
+        driver: the module that connects to its URLs.
         levels: the statements that begin a transaction, for each level that the database offers.
+        default_level: the level that it is asked for, unless the user names one.
+        standby_levels: what replaces a level that a read-only server refuses.
         promises: what the vendor documents for a level, if that is not the level of the same name.
         upsert: the end of an INSERT that changes an existing row to the value ``{}``.
         concat: an expression that appends a comma and a parameter to the text ``{}``.
@@ -83,11 +88,16 @@ class Dialect:
         abort_words: the same for parts of messages, in lower case.
         doubt_words: parts of messages that leave the outcome unknown, whatever the code is.
         read_only: the error codes with which a replica refuses a write.
+        level_refused, table_missing, table_exists: the codes of these errors. If the database has
+            none, parts of their messages.
         engine: the end of CREATE TABLE.
         limits: statements that keep a session from waiting long for a lock, and from holding locks
             if its client is silent for ``{seconds}``. A server may refuse some of them.
-        ask_read_only, ask_level: queries for the server's role and the transaction's level. The
-            answer is in the last column. Empty if there is only one answer.
+        local_limits: the same for one transaction, so that nothing stays in a pooled session. The
+            most important one is first.
+        ask_version, ask_read_only, ask_file: queries for the server's version and role, and for the
+            file of a database without a server. The answer is in the last column.
+        ask_level: queries for the transaction's level. The first one that the server knows counts.
         variables: the server's settings that decide whether it keeps its promises.
         ask_variable: the query for the variable ``{}``. The answer is in the last column.
         lock, unlock: take and release a lock that keeps other runs out of the database. The answer
@@ -98,7 +108,10 @@ class Dialect:
     title: str
     shell: str
     port: int
+    driver: str
     levels: Mapping[str, tuple[str, ...]]
+    default_level: str = SERIALIZABLE
+    standby_levels: Mapping[str, str] = field(default_factory=dict)
     promises: Mapping[str, str] = field(default_factory=dict)
     upsert: str = "ON CONFLICT (k) DO UPDATE SET v = {}"
     concat: str = "{} || ',' || ?"
@@ -106,22 +119,33 @@ class Dialect:
     abort_words: tuple[str, ...] = ()
     doubt_words: tuple[str, ...] = ()
     read_only: tuple[str, ...] = ()
+    level_refused: tuple[str, ...] = ()
+    table_missing: tuple[str, ...] = ()
+    table_exists: tuple[str, ...] = ()
     engine: str = ""
     limits: tuple[str, ...] = ()
+    local_limits: tuple[str, ...] = ()
+    ask_version: str = ASK_VERSION
     ask_read_only: str = ""
-    ask_level: str = ""
-    lock: str = ""
+    ask_file: str = ""
+    ask_level: tuple[str, ...] = ()
+    lock: tuple[str, ...] = ()
     unlock: str = ""
     variables: tuple[str, ...] = ()
     ask_variable: str = "SHOW {}"
 
-    def schema(self, table: Table) -> tuple[str, ...]:
-        """The statements that create an empty table, also if it exists."""
-        columns = f"k {table.key} PRIMARY KEY, v {table.value} NOT NULL"
-        return (
-            f"DROP TABLE IF EXISTS {table.name}",
-            f"CREATE TABLE {table.name} ({columns}){self.engine}",
-        )
+    def create(self, table: Table, *more: str) -> str:
+        """The statement that creates a table. ``more`` are further columns."""
+        columns = ", ".join((f"k {table.key} PRIMARY KEY", f"v {table.value} NOT NULL", *more))
+        return f"CREATE TABLE {table.name} ({columns}){self.engine}"
+
+    def promise(self, level: str) -> str:
+        """What a level promises, according to the vendor."""
+        return self.promises.get(level, level)
+
+    def level_at(self, level: str, *, standby: bool) -> str:
+        """The level that a server gets if the run asks for ``level``."""
+        return self.standby_levels.get(level, level) if standby else level
 
     def begin(self, level: str) -> tuple[str, ...]:
         """The statements that begin a transaction at a level.
@@ -183,19 +207,29 @@ POSTGRESQL = Dialect(
     "PostgreSQL",
     "psql",
     5432,
+    "psycopg",
     {it: (f"BEGIN ISOLATION LEVEL {level_name(it)}",) for it in (*_STANDARD, SNAPSHOT_ISOLATION)},
+    standby_levels={SERIALIZABLE: REPEATABLE_READ},
     promises={REPEATABLE_READ: SNAPSHOT_ISOLATION},
     aborts=("40001", "40P01", "23", "25P02", "25006"),
     read_only=("25006",),
-    limits=(
-        "SET lock_timeout = '500ms'",
-        "SET deadlock_timeout = '50ms'",
-        "SET idle_in_transaction_session_timeout = '{seconds}s'",
+    level_refused=("0A000",),
+    table_missing=("42P01",),
+    table_exists=("42P07", "42710", "23505"),
+    local_limits=(
+        "SET LOCAL lock_timeout = '500ms'",
+        "SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'",
+        "SET LOCAL deadlock_timeout = '50ms'",
     ),
     ask_read_only="SHOW transaction_read_only",
-    ask_level="SHOW transaction_isolation",
-    lock=f"SELECT pg_try_advisory_lock({_LOCK})",
-    unlock=f"SELECT pg_advisory_unlock({_LOCK})",
+    ask_level=("SHOW transaction_isolation",),
+    # An open transaction keeps its session behind a pooler. At this level, it keeps no snapshot.
+    lock=(
+        "BEGIN ISOLATION LEVEL READ COMMITTED",
+        "SET LOCAL idle_in_transaction_session_timeout = 0",
+        f"SELECT pg_try_advisory_xact_lock({_LOCK})",
+    ),
+    unlock=ROLLBACK,
     variables=("synchronous_commit", "synchronous_standby_names", "fsync"),
 )
 COCKROACHDB = replace(
@@ -204,6 +238,7 @@ COCKROACHDB = replace(
     title="CockroachDB",
     shell="cockroach sql",
     port=26257,
+    standby_levels={},
     aborts=("40001",),
     doubt_words=("result is ambiguous",),
     variables=(),
@@ -214,8 +249,14 @@ YUGABYTEDB = replace(
     title="YugabyteDB",
     shell="ysqlsh",
     port=5433,
+    standby_levels={},
     abort_words=("conflicts with", "try again", "restart read required"),
-    doubt_words=("operation expired", "timed out"),
+    doubt_words=("expired", "timed out"),
+    ask_level=(
+        "SELECT yb_get_effective_transaction_isolation_level()",
+        "SHOW yb_effective_transaction_isolation_level",
+        *POSTGRESQL.ask_level,
+    ),
     variables=("yb_effective_transaction_isolation_level", "yb_read_from_followers"),
 )
 MYSQL = Dialect(
@@ -223,24 +264,29 @@ MYSQL = Dialect(
     "MySQL",
     "mysql",
     3306,
+    "pymysql",
     {
         it: (f"SET SESSION TRANSACTION ISOLATION LEVEL {level_name(it)}", "START TRANSACTION")
         for it in _STANDARD
     },
     upsert="ON DUPLICATE KEY UPDATE v = {}",
     concat="CONCAT({}, ',', ?)",
-    aborts=("1213", "1205", "1020"),
-    abort_words=("has not yet prepared",),
+    # Group replication reports a conflict as 3101, or as 1180 with the engine's code of a deadlock.
+    aborts=("1213", "1205", "1020", "3101"),
+    abort_words=("has not yet prepared", "got error 149 - "),
     doubt_words=("not connected to primary", "rollback failed"),
     read_only=("1290", "1792", "1836"),
+    level_refused=("1193", "3098"),
+    table_missing=("1146",),
+    table_exists=("1050",),
     engine=" ENGINE=InnoDB",
     limits=(
         "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = {seconds}",
         "SET SESSION idle_transaction_timeout = {seconds}",
     ),
     ask_read_only="SELECT @@read_only",
-    ask_level="SHOW VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')",
-    lock="SELECT GET_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64), 0)",
+    ask_level=("SHOW VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')",),
+    lock=("SELECT GET_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64), 0)",),
     unlock="SELECT RELEASE_LOCK(LEFT(CONCAT('harness.', DATABASE()), 64))",
     variables=(
         *("innodb_flush_log_at_trx_commit", "log_bin", "sync_binlog"),
@@ -261,20 +307,40 @@ MARIADB = replace(
         ),
     },
 )
+TIDB = replace(
+    MYSQL,
+    name="tidb",
+    title="TiDB",
+    port=4000,
+    levels={
+        **{it: MYSQL.levels[it] for it in (READ_COMMITTED, REPEATABLE_READ)},
+        # In a pessimistic transaction, a write sees rows that are newer than the snapshot.
+        SNAPSHOT_ISOLATION: (MYSQL.levels[REPEATABLE_READ][0], "BEGIN OPTIMISTIC"),
+    },
+    default_level=SNAPSHOT_ISOLATION,
+    promises={REPEATABLE_READ: SNAPSHOT_ISOLATION},
+    aborts=("1213", "1205", "9007"),
+    variables=("tidb_txn_mode",),
+)
 SQLITE = Dialect(
     "sqlite",
     "SQLite",
     "sqlite3",
     0,
-    {SERIALIZABLE: ("BEGIN",)},
+    "sqlite3",
+    {SERIALIZABLE: (BEGIN,)},
     aborts=("SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_CONSTRAINT"),
     read_only=("SQLITE_READONLY",),
+    table_missing=("no such table",),
+    table_exists=("already",),
+    ask_version="SELECT sqlite_version()",
+    ask_file="PRAGMA database_list",
     variables=("journal_mode", "synchronous"),
     ask_variable="PRAGMA {}",
 )
 
 DIALECTS: Mapping[str, Dialect] = {
-    it.name: it for it in (POSTGRESQL, COCKROACHDB, YUGABYTEDB, MYSQL, MARIADB, SQLITE)
+    it.name: it for it in (POSTGRESQL, COCKROACHDB, YUGABYTEDB, MYSQL, MARIADB, TIDB, SQLITE)
 }
 
 _OTHER_SCHEMES = {"postgres": POSTGRESQL, "cockroach": COCKROACHDB, "yugabyte": YUGABYTEDB}
@@ -287,6 +353,7 @@ def dialect_of_version(version: str) -> Dialect | None:
         "-YB-": YUGABYTEDB,
         "PostgreSQL": POSTGRESQL,
         "MariaDB": MARIADB,
+        "TiDB": TIDB,
     }
     found = next((it for mark, it in marks.items() if mark in version), None)
     return found or (MYSQL if version[:1].isdigit() else None)
@@ -298,10 +365,10 @@ def dialect_of_url(url: str) -> Dialect:
     Raises:
         UsageError: the scheme is unknown. The message omits the rest, which may have a password.
     """
-    scheme, separator, _ = url.partition("://")
-    name = scheme.partition("+")[0].lower()
+    start = re.match(r"(\w+)(?:\+[\w.+-]*)?://", url)
+    name = start[1].lower() if start else ""
     found = DIALECTS.get(name) or _OTHER_SCHEMES.get(name)
-    if found is None or not separator:
-        problem = f"The URL's scheme {scheme!r} is unknown" if separator else "This is not a URL"
+    if found is None:
+        problem = f"The URL's scheme {name!r} is unknown" if name else "This is not a URL"
         raise UsageError(f"{problem}. Begin it with {', '.join(f'{it}://' for it in DIALECTS)}.")
     return found

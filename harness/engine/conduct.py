@@ -21,6 +21,7 @@ from harness.core.protocols import (
     ChecksClient,
     ExternalContainers,
     HasLeader,
+    LeavesData,
     Nemesis,
     Target,
     Workload,
@@ -159,7 +160,11 @@ async def conduct(
         say=journal.note,
         capabilities=frozenset(_capabilities(run)),
     )
-    async with run.runtime.provision(request) as cluster, _in_control(cluster):
+    async with (
+        run.runtime.provision(request) as cluster,
+        _in_control(cluster),
+        _releasing(cluster, target),
+    ):
         await start(cluster, target, plan.spec.ready_timeout_s)
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
@@ -233,6 +238,15 @@ async def _in_control(cluster: Cluster) -> AsyncIterator[None]:
             yield
             for watch in watches:
                 watch.cancel()
+
+
+@asynccontextmanager
+async def _releasing(cluster: Cluster, target: Target) -> AsyncIterator[None]:
+    try:
+        yield
+    finally:
+        if isinstance(target, LeavesData):
+            await shielded(target.release_data(cluster))
 
 
 def _capabilities(run: PreparedRun) -> Iterator[str]:

@@ -15,7 +15,7 @@ from harness.core.isolation import (
 )
 from harness.core.plan import RunSpec
 from harness.core.protocols import Target
-from harness.core.sql import MYSQL, POSTGRESQL, SQLITE, dialect_of_url
+from harness.core.sql import MYSQL, dialect_of_url
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
 from harness.runs import plugins
@@ -79,9 +79,9 @@ def with_database(spec: RunSpec) -> RunSpec:
     if spec.sql and (spec.client or spec.maelstrom):
         raise UsageError("--sql replaces --client and --maelstrom. Pass only one of them.")
     urls = [Url.parse(it) for it in (spec.sql, spec.sql_replica) if it]
-    if len({it.library for it in urls}) > 1:
+    if len({it.dialect.driver for it in urls}) > 1:
         raise UsageError("--sql and --sql-replica must name the same kind of database.")
-    is_file = bool(urls) and urls[0].dialect is SQLITE
+    is_file = bool(urls) and not urls[0].dialect.port
     if not _is_unmanaged(spec) and not is_file:
         return spec
     if is_remote(spec):
@@ -112,13 +112,14 @@ def with_isolation(spec: RunSpec) -> RunSpec:
     has_transactions = model_of(spec) in TRANSACTION_MODELS
     connects = has_transactions and is_sql_client(plugins.client(spec.client))
     if spec.sql or connects:
-        spec = replace(spec, isolation=spec.isolation or SERIALIZABLE)
+        default = dialect_of_url(spec.sql).default_level if spec.sql else SERIALIZABLE
+        spec = replace(spec, isolation=spec.isolation or default)
     if spec.sql:
         dialect = dialect_of_url(spec.sql)
         if dialect is MYSQL and spec.isolation == SNAPSHOT_ISOLATION:
             raise UsageError(
                 "MySQL has no snapshot isolation. Pass another --isolation, or begin the URL with "
-                "mariadb:// if the server is MariaDB."
+                "mariadb:// or tidb:// if the server is MariaDB or TiDB."
             )
         dialect.begin(spec.isolation)
     if not (has_transactions and spec.isolation and spec.promise == LINEARIZABLE):
@@ -133,8 +134,7 @@ def with_isolation(spec: RunSpec) -> RunSpec:
 
 def _documented(spec: RunSpec) -> str:
     """What the level that is asked for promises, according to the vendor."""
-    promises = dialect_of_url(spec.sql).promises if spec.sql else {}
-    return promises.get(spec.isolation, spec.isolation)
+    return dialect_of_url(spec.sql).promise(spec.isolation) if spec.sql else spec.isolation
 
 
 def check_isolation(spec: RunSpec, target: Target) -> None:
@@ -167,5 +167,5 @@ def isolation_notes(spec: RunSpec) -> Iterator[str]:
         if dialect and spec.promise != spec.isolation:
             why = f"which {dialect.title} documents for {spec.isolation}"
         yield f"promise {spec.promise}, {why} (choose another with --promise)"
-    if spec.sql_replica and dialect is POSTGRESQL and spec.isolation == SERIALIZABLE:
-        yield "a standby reads at repeatable-read, because PostgreSQL refuses serializable there"
+    if spec.sql_replica and dialect and (level := dialect.standby_levels.get(spec.isolation)):
+        yield f"a standby reads at {level}, because {dialect.title} refuses {spec.isolation} there"

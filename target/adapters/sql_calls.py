@@ -95,7 +95,7 @@ class Transaction:
         rows = await self._session.execute(self._session.dialect.statement(step, self._table))
         if f not in (READ, SELECT):
             return step
-        is_list = self._table.name == LISTS.name
+        is_list = self._table.value == LISTS.value
         what = f"key {show(key)}" if f == READ else "the predicate"
         try:
             if f == SELECT:

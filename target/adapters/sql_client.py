@@ -10,19 +10,18 @@ from typing import Any
 
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed
-from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE
+from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import CRITICAL, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
-from harness.core.sql import COMMIT, POSTGRESQL, ROLLBACK, Table
+from harness.core.sql import COMMIT, ROLLBACK
+from harness.core.sql_script import REPLICA
 from harness.core.steps import only_reads
 from harness.core.verdict import LINEARIZABLE
 from harness.target.adapters.client_node import Node
 from harness.target.adapters.sql_calls import Critical, Transaction
 from harness.target.adapters.sql_session import Session, SqlError
+from harness.target.adapters.sql_table import OwnTable
 from harness.target.adapters.steps import Pauses
-
-REPLICA = ""
-"""Stands for the server of ``--sql-replica`` where a node's name is expected."""
 
 
 @dataclass(slots=True)
@@ -36,7 +35,7 @@ class Database:
     """
 
     options: TargetOptions
-    table: Table
+    own: OwnTable
     main: Callable[[Node], Any]
     replica: Callable[[Node], Any] | None = None
     per_node: bool = True
@@ -48,14 +47,8 @@ class Database:
         return self.options.isolation or SERIALIZABLE
 
     def level_at(self, session: Session) -> str:
-        """The level of a server's transactions. A standby of PostgreSQL refuses serializable."""
-        is_standby = session.read_only and session.dialect is POSTGRESQL
-        return REPEATABLE_READ if is_standby and self.level == SERIALIZABLE else self.level
-
-
-def lacks_table(error: SqlError) -> bool:
-    """Whether an error says that a table does not exist."""
-    return error.code in ("42P01", "1146") or "no such table" in error.words
+        """The level of a server's transactions."""
+        return session.dialect.level_at(self.level, standby=session.read_only)
 
 
 class SqlClient:
@@ -88,8 +81,8 @@ class SqlClient:
         node, committing = self._name(session), False
         try:
             async with asyncio.timeout_at(deadline):
-                await self.begin(session)
-                steps = Transaction(session, self._database.table, self._pauses)
+                await session.begin(self._database.level_at(session))
+                steps = Transaction(session, self._database.own.table, self._pauses)
                 result = await steps.carry_out(call)
                 committing = True
                 await session.execute(COMMIT)
@@ -100,7 +93,8 @@ class SqlClient:
             is_unknown = committing and not aborted and not only_reads(call)
             await self._roll_back(session, error, deadline)
             # A replica behind a load balancer may not have the table yet.
-            is_gone = isinstance(error, SqlError) and lacks_table(error) and not session.read_only
+            missing = () if session.read_only else session.dialect.table_missing
+            is_gone = isinstance(error, SqlError) and error.is_one_of(missing)
             words = (CRITICAL if is_gone or isinstance(error, Critical) else "") + _words(error)
             return Completion(Outcome.INFO if is_unknown else Outcome.FAIL, error=words, node=node)
         except BaseException:
@@ -109,11 +103,6 @@ class SqlClient:
         if result == MISMATCH:
             return Completion(Outcome.FAIL, error=MISMATCH, node=node)
         return Completion(Outcome.OK, result, node=node)
-
-    async def begin(self, session: Session) -> None:
-        """Begins a transaction."""
-        for statement in session.dialect.begin(self._database.level_at(session)):
-            await session.execute(statement)
 
     async def _roll_back(self, session: Session, error: Exception, deadline: float) -> None:
         """Ends a failed transaction. Keeps the connection if ROLLBACK succeeds by ``deadline``."""
@@ -173,7 +162,8 @@ class SqlClient:
         if node not in self._sessions:
             database = self._database
             kind = database.replica if node == REPLICA and database.replica else database.main
-            made = Session(kind, Node(node or self._node, self._cluster, database.level))
+            name = self._node if node == REPLICA else node
+            made = Session(kind, Node(name, self._cluster, database.level))
             self._sessions[node] = made
             try:
                 await made.open(database.options.operation_timeout_s)

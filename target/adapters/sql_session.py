@@ -17,7 +17,15 @@ from math import ceil
 from typing import Any
 
 from harness.core.errors import UsageError
-from harness.core.sql import SQLITE, Dialect, Statement, dialect_of_version
+from harness.core.sql import (
+    ASK_VERSION,
+    BEGIN,
+    ROLLBACK,
+    SQLITE,
+    Dialect,
+    Statement,
+    dialect_of_version,
+)
 from harness.target.adapters.client_node import Node
 from harness.target.adapters.user_client import CLOSE_S, MISTAKES, ClientThread
 
@@ -36,6 +44,10 @@ class SqlError(Exception):
         """The whole message. The exception's text is only its first line."""
         first = re.sub(" +", " ", (words.strip().splitlines() or [type(cause).__name__])[0])
         super().__init__(f"{first} ({self.code})" if self.code else first)
+
+    def is_one_of(self, errors: Sequence[str]) -> bool:
+        """Whether this error has one of some codes. Those in lower case are parts of messages."""
+        return any(it in self.words if it.islower() else it == self.code for it in errors)
 
 
 def _code_and_words(error: Exception) -> tuple[str, str]:
@@ -75,6 +87,7 @@ class Session:
         self._cursor: Any = None
         self._socket: socket.socket | None = None
         self._style = "format"
+        self._local_limits = ""
 
     async def open(self, timeout_s: float) -> None:
         """Connects. The server may end a transaction whose client is silent for ``timeout_s``.
@@ -94,6 +107,16 @@ class Session:
         sent = Statement(statement) if isinstance(statement, str) else statement
         rows: list[Row] = await self._in_thread(self._execute, *sent)
         return rows
+
+    async def begin(self, level: str = "") -> None:
+        """Begins a transaction at a level, or else at the server's default.
+
+        Raises:
+            SqlError: it failed.
+        """
+        statements = self.dialect.begin(level) if level else (BEGIN,)
+        for statement in filter(None, (*statements, self._local_limits)):
+            await self.execute(statement)
 
     def abandon(self) -> asyncio.Task[None]:
         """Ends the connection in the background, also if the driver still waits for an answer."""
@@ -126,9 +149,12 @@ class Session:
                 socket.socket(fileno=os.dup(connection.fileno()))
             )
         modules = [it.__module__.partition(".")[0] for it in type(connection).__mro__]
-        styles = (getattr(sys.modules.get(it), "paramstyle", None) for it in modules)
-        self._style = next((it for it in styles if it in _MARKS), self._style)
-        self.driver = f"{modules[0]} {_version_of(modules[0])}".strip()
+        styles = {it: getattr(sys.modules.get(it), "paramstyle", "") for it in modules}
+        driver = next((it for it in modules if styles[it] in _MARKS), modules[0])
+        self._style = styles[driver] if styles[driver] in _MARKS else self._style
+        self.driver = f"{driver} {_version_of(driver)}".strip()
+        if hasattr(connection, "prepare_threshold"):
+            connection.prepare_threshold = None  # Prepared statements would stay in a pool.
         connection.commit()  # ``connect`` may have begun a transaction with its own settings
         is_sqlite = any("sqlite" in it for it in modules)
         if is_sqlite:
@@ -142,8 +168,23 @@ class Session:
         for limit in self.dialect.limits:
             with suppress(Exception):  # If the connection is lost, the next statement fails.
                 self._execute(limit.format(seconds=ceil(timeout_s)))
+        self._local_limits = self._accepted_limits(timeout_s)
         rows = self._execute(self.dialect.ask_read_only) if self.dialect.ask_read_only else []
         self.read_only = any(text(it[-1]).lower() not in ("0", "off") for it in rows)
+
+    def _accepted_limits(self, timeout_s: float) -> str:
+        """As many local limits as the server allows this user, joined to save round trips."""
+        limits = [it.format(seconds=ceil(timeout_s)) for it in self.dialect.local_limits]
+        while joined := "; ".join(limits):
+            self._execute(BEGIN)
+            try:
+                self._execute(joined)
+                break
+            except Exception:
+                limits.pop()
+            finally:
+                self._execute(ROLLBACK)
+        return joined
 
     def _connect(self) -> Any:
         try:
@@ -171,7 +212,7 @@ class Session:
         return made
 
     def _ask_dialect(self) -> Dialect:
-        server = text(self._execute("SELECT version()")[0][0])
+        server = text(self._execute(ASK_VERSION)[0][0])
         found = dialect_of_version(server)
         if found is None:
             raise UsageError(

@@ -3,38 +3,40 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import re
-import secrets
-from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import (
+    AbstractAsyncContextManager,
+    contextmanager,
+    suppress,
+)
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, Failed, UsageError
 from harness.core.protocols import Client, TargetOptions
 from harness.core.settings import Settings
-from harness.core.sql import ROLLBACK, SQLITE, Table, level_name
-from harness.core.transactions import INSERT, READ
+from harness.core.sql import ROLLBACK, dialect_of_url, level_name
+from harness.core.sql_script import REPLICA, Script
+from harness.core.verdict import Played
 from harness.target.adapters.client_node import Node
 from harness.target.adapters.custom import LEADER_S, CustomTarget
 from harness.target.adapters.readiness import await_ready, log_tail, running_nodes
 from harness.target.adapters.sql_calls import FUNCTIONS, table_for
-from harness.target.adapters.sql_client import REPLICA, Database, SqlClient, lacks_table
+from harness.target.adapters.sql_client import Database, SqlClient
+from harness.target.adapters.sql_lock import locked
+from harness.target.adapters.sql_player import play
 from harness.target.adapters.sql_session import Session, SqlError, text
+from harness.target.adapters.sql_table import OwnTable
 from harness.target.adapters.sql_url import Url, UrlClient
-
-RUN = Table("harness_run", "BIGINT", "BIGINT")
-"""Has a random number of the run. A node that returns it has no data of earlier runs."""
 
 _REJECTED = re.compile(
     r"authentication failed|no password supplied|pg_hba\.conf|(database|role) \S+ does not exist"
     r"|permission denied|must be owner|no schema has been selected|access denied|command denied"
     r"|unknown database|no database selected|not allowed to connect|unable to open database"
-    r"|file is not a database|readonly database",
+    r"|file is not a database|readonly database|transaction blocks not allowed|no such database",
     re.IGNORECASE,
 )
 """Matches errors that waiting does not repair. psycopg gives no code for a failed connection."""
@@ -60,16 +62,16 @@ class SqlTarget(CustomTarget):
         self.functions = FUNCTIONS
         self.gives_positions = False
         assert isinstance(self._client, type)
-        database = Database(options, table_for(options.workload, options.model), self._client)
+        self._table = OwnTable(table_for(options.workload, options.model))
+        database = Database(options, self._table, self._client)
         if options.sql:
             url = Url.parse(options.sql)
-            self.library = url.library
+            self.library = url.dialect.driver
             database.main, database.per_node = self._client_of(url), url.depends_on_node
         if options.sql_replica:
             database.replica = self._client_of(Url.parse(options.sql_replica))
         self._database = database
-        self._mark: int | None = None
-        """The number in :data:`RUN`, after the tables have been created."""
+        self._has_table = False
         self._has_started = False
         self._rejection = ""
         self._read_only: dict[str, bool] = {}
@@ -82,27 +84,31 @@ class SqlTarget(CustomTarget):
         """A client that talks to ``node``."""
         return SqlClient(self._database, cluster, node, process)
 
-    @asynccontextmanager
-    async def reserved(self, cluster: Cluster) -> AsyncIterator[None]:
-        """Keeps other runs out, because their writes to the same tables would look like violations.
+    def reserved(self, cluster: Cluster) -> AbstractAsyncContextManager[None]:
+        """Keeps other runs out.
 
         Raises:
             EnvironmentFailure: another run uses the database.
         """
         node, timeout_s = cluster.nodes[0], self._options.operation_timeout_s
-        async with SqlClient(self._database, cluster, node) as client, AsyncExitStack() as held:
-            with suppress(SqlError, TimeoutError):  # await_ready reports a missing connection.
-                async with asyncio.timeout(timeout_s):
-                    if not await _lock(await client.session(node), held, timeout_s):
-                        raise EnvironmentFailure(
-                            "Another run uses this database. Wait for it, or name another database."
-                        )
-            yield
+        return locked(partial(SqlClient, self._database, cluster, node), node, timeout_s)
+
+    async def release_data(self, cluster: Cluster) -> None:
+        """Lets later runs replace the table, if the database still answers."""
+        if self._table.exists:
+            async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
+                with suppress(SqlError, Failed, UsageError, TimeoutError):
+                    async with asyncio.timeout(self._options.operation_timeout_s):
+                        await self._table.release(await client.primary())
+
+    async def play(self, script: Script, cluster: Cluster, deadline: float) -> Played:
+        """Plays the script of an anomaly, until a time of the event loop at most."""
+        return await play(script, self._database, cluster, deadline)
 
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
         """Returns when every running node answers a query, and one accepts writes.
 
-        The first call also creates the tables, and checks the isolation level at each node.
+        The first call also creates the table, and checks the isolation level at each node.
 
         Raises:
             UsageError: the server rejects the login, or does not run the level.
@@ -130,6 +136,8 @@ class SqlTarget(CustomTarget):
     def settings(self) -> dict[str, str]:
         """What the harness's SQL asks for."""
         found = {"isolation": self._database.level, "retries": "none"}
+        if self._table.exists:
+            found["table"] = self._table.table.name
         if self._database.replica:
             found["reads"] = "at the replica, if a transaction only reads"
         return found
@@ -142,7 +150,7 @@ class SqlTarget(CustomTarget):
                 session = await client.primary()
                 found |= {"server": await _server(session), "driver": session.driver}
                 # BEGIN may change variables of the session.
-                await client.begin(session)
+                await session.begin(self._database.level)
                 await session.execute(ROLLBACK)
                 found |= await _variables(session)
         return Settings.of(found) | await super().client_settings(cluster)
@@ -161,76 +169,64 @@ class SqlTarget(CustomTarget):
         writers = [node for node, _ in asked if not self._read_only[node]]
         if not writers:
             return "no node accepts writes"
-        if self._mark is None:
-            return await self._create_tables(cluster, writers[0]) or await self._problem(cluster)
+        if not self._has_table:
+            return await self._create_table(cluster, writers[0]) or await self._problem(cluster)
         if hasattr(self._client, "leader"):
             return await self._leader_problem(cluster, running)
         if len(writers) == 1 < len(asked):
             self.statuses = self._statuses
         return ""
 
-    async def _create_tables(self, cluster: Cluster, node: str) -> str:
-        """Replaces the harness's tables by empty ones. Returns what went wrong."""
-        mark = secrets.randbelow(1 << 31)
+    async def _create_table(self, cluster: Cluster, node: str) -> str:
+        """Creates the table of the run, and tries a write. Returns what went wrong."""
         async with SqlClient(self._database, cluster, node) as client:
             try:
                 session = await client.session(node)
-                for table in (self._database.table, RUN):
-                    for statement in session.dialect.schema(table):
-                        await session.execute(statement)
-                await session.execute(session.dialect.statement((INSERT, 0, mark), RUN))
+                await self._table.create(session)
+                with _level_needed(session, self._database.level):
+                    await session.begin(self._database.level)
+                    await self._table.touch(session)
+                await session.execute(ROLLBACK)
             except SqlError as error:
                 words = self._noted(error)
                 if self._rejection:
                     self._rejection += ". The user must be allowed to create and drop tables"
-                return f"{node} does not create the tables: {words}"
-        self._mark = mark
+                return f"{node} does not create the table: {words}"
+        self._has_table = True
         return ""
 
     async def _check(self, cluster: Cluster, node: str, server: str) -> str:
         """Why a server is not ready, or an empty text. ``server`` is the node or the replica."""
-        name = "the replica" if server == REPLICA else node
         async with SqlClient(self._database, cluster, node) as client:
             try:
                 async with asyncio.timeout(self._options.operation_timeout_s):
                     session = await client.session(server)
                     self._read_only[server] = session.read_only
                     if not self._has_started:
-                        await self._check_level(client, session)
-                    if self._mark is None or await self._has_mark(session) or self._has_started:
+                        await self._check_level(session)
+                    if not self._has_table or await self._table.is_at(session) or self._has_started:
                         return ""
             except TimeoutError:
-                return f"{name} does not answer{log_tail(cluster, node)}"
+                return f"{server} does not answer{log_tail(cluster, node)}"
             except SqlError as error:
-                return f"{name}: {self._noted(error)}{log_tail(cluster, node)}"
-        return f"{name} lacks the tables that this run created. All nodes must be one database"
+                return f"{server}: {self._noted(error)}{log_tail(cluster, node)}"
+        return f"{server} lacks the table that this run created. All nodes must be one database"
 
-    async def _has_mark(self, session: Session) -> bool:
-        try:
-            rows = await session.execute(session.dialect.statement((READ, 0, None), RUN))
-        except SqlError as error:
-            if lacks_table(error):
-                return False
-            raise
-        return [text(it[0]) for it in rows] == [str(self._mark)]
-
-    async def _check_level(self, client: SqlClient, session: Session) -> None:
+    async def _check_level(self, session: Session) -> None:
         """Makes sure that a transaction has the level that was asked for."""
         dialect, level = session.dialect, self._database.level_at(session)
-        try:
-            await client.begin(session)
-        except SqlError as error:
-            if error.code in ("0A000", "1193"):  # an unsupported feature, an unknown variable
-                raise UsageError(f"This {dialect.title} does not run {level}: {error}") from None
-            raise
-        for row in await session.execute(dialect.ask_level) if dialect.ask_level else ():
-            found = text(row[-1]).lower().replace("-", " ")
-            if found != level_name(level).lower():
-                raise UsageError(
-                    f"{dialect.title} was asked for {level}, but runs {found}. Change the server's "
-                    "settings, or pass that level as --isolation."
-                )
-        await session.execute(ROLLBACK)
+        named = dialect_of_url(self._options.sql) if self._options.sql else dialect
+        is_misjudged = self._options.promise == named.promise(level) != dialect.promise(level)
+        if named is not dialect and (is_misjudged or level not in dialect.levels):
+            raise UsageError(
+                f"The server is {dialect.title}, whose isolation levels differ from those of "
+                f"{named.title}. Begin the URL with {dialect.name}://."
+            )
+        if other := await _levels_in_effect(session, level) - {level_name(level).lower()}:
+            raise UsageError(
+                f"{dialect.title} was asked for {level}, but runs {min(other)}. Change the "
+                "server's settings, or pass that level as --isolation."
+            )
 
     def _noted(self, error: SqlError) -> str:
         """The text of an error. Records it if the server rejects the client."""
@@ -252,8 +248,8 @@ class SqlTarget(CustomTarget):
 
 async def _server(session: Session) -> str:
     """The name and the version of a server, without the details of its build."""
-    query = "SELECT sqlite_version()" if session.dialect is SQLITE else "SELECT version()"
-    words = re.split(r" on | \(", text((await session.execute(query))[0][0]))[0]
+    rows = await session.execute(session.dialect.ask_version)
+    words = re.split(r" on | \(", text(rows[0][0]))[0]
     return f"{session.dialect.title} {words}" if words[:1].isdigit() else words
 
 
@@ -267,25 +263,31 @@ async def _variables(session: Session) -> dict[str, str]:
     return found
 
 
-async def _lock(session: Session, held: AsyncExitStack, timeout_s: float) -> bool:
-    """Locks the database until ``held`` closes. False if another run has the lock."""
-    if session.dialect is SQLITE:
-        return _lock_file(Path(text((await session.execute("PRAGMA database_list"))[0][-1])), held)
+async def _levels_in_effect(session: Session, level: str) -> set[str]:
+    """What a server calls the level of a transaction that began at ``level``."""
+    with _level_needed(session, level):
+        for query in session.dialect.ask_level or ("",):
+            await session.begin(level)
+            try:
+                rows = await session.execute(query) if query else []
+                return {text(it[-1]).lower().replace("-", " ") for it in rows}
+            except SqlError:
+                if query == session.dialect.ask_level[-1]:
+                    raise
+            finally:
+                await session.execute(ROLLBACK)
+    return set()
 
-    async def unlock() -> None:
-        """A pooler keeps the server's session, and its locks, after the client has left."""
-        with suppress(SqlError, TimeoutError):
-            await asyncio.wait_for(session.execute(session.dialect.unlock), timeout_s)
 
-    held.push_async_callback(unlock)
-    rows = await session.execute(session.dialect.lock)
-    return not any(text(it[0]).lower() in ("0", "false") for it in rows)
-
-
-def _lock_file(file: Path, held: AsyncExitStack) -> bool:
+@contextmanager
+def _level_needed(session: Session, level: str) -> Iterator[None]:
+    """Turns a server's refusal of a level into a UsageError."""
     try:
-        if file.is_file():  # SQLite's own locks are of another kind, and not affected.
-            fcntl.flock(held.enter_context(file.open("rb")), fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
+        yield
+    except SqlError as error:
+        if error.is_one_of(session.dialect.level_refused):
+            raise UsageError(
+                f"This {session.dialect.title} does not run {level}: {error}. "
+                "Pass another --isolation, such as repeatable-read."
+            ) from None
+        raise

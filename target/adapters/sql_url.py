@@ -1,4 +1,4 @@
-"""The URL of a SQL database: its placeholders, its password, and the driver that connects to it."""
+"""The URL of a SQL database: its parts, its placeholders and its passwords."""
 
 from __future__ import annotations
 
@@ -7,61 +7,123 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import count
-from math import ceil
-from pathlib import Path
-from typing import Any
-from urllib.parse import parse_qsl, unquote
+from typing import Any, NamedTuple
+from urllib.parse import unquote
 
 from harness.core.errors import UsageError
-from harness.core.sql import MARIADB, MYSQL, SQLITE, Dialect, dialect_of_url
+from harness.core.sql import MYSQL, Dialect, dialect_of_url
 from harness.target.adapters.client_node import Address, Node
+from harness.target.adapters.sql_drivers import CONNECT, parameters_of
 
 PASSWORD = "HARNESS_SQL_PASSWORD"
 """The environment variable that takes the place of a password."""
 
-# People often do not encode special characters in a password, so it ends at the first @ that a host
-# follows. An @ in a query parameter does not end one.
-_LOGIN = r"(?P<user>(?:\$\{\w+\}|[^:/{\[])*):(?P<password>(?:(?!\?\w+=).)*?)@(?![^/?]*@)"
-_PASSWORDS = (
-    re.compile(rf"://{_LOGIN}"),
-    re.compile(r"[?&]\w*passw(?:or)?d=(?P<password>[^&]*)"),
-)
-_URL = re.compile(
-    rf"[^:]*://(?:{_LOGIN}|(?P<only_user>[^/?]*)@)?"
-    r"(?P<hosts>[^/?]*)(?:/(?P<database>[^?]*))?(?:\?(?P<query>.*))?"
-)
+_SECRET = re.compile(r"[\w.-]*(?:passw(?:or)?d\d?|pwd|pass|secret|token)", re.IGNORECASE)
+"""Matches the name of a parameter whose value is a password."""
+_PATH = re.compile(r"host|ssl\w+|\w+(?:file|socket)")
+"""Matches the name of a parameter whose value may be a path."""
 _HOST = re.compile(
     r"\{(?P<node>[\w.-]+)(?::(?P<inner>\d+))?\}(?::(?P<outer>\d+))?"
-    r"|(?:\[(?P<ipv6>[^]]+)\]|(?P<name>[^:{}]+))(?::(?P<port>\d+))?"
+    r"|(?:\[(?P<ipv6>[^]]+)\]|(?P<name>[^:{}]*))(?::(?P<port>\d+))?"
 )
 _VARIABLE = re.compile(r"\$\{(\w+)\}")
 _OWN, _ALL = ("address", "node"), "nodes"
 
 
+class _Parts(NamedTuple):
+    """The text of a URL after its scheme. ``login`` is None if there is no @ before the hosts."""
+
+    login: str | None
+    hosts: str
+    path: str
+    parameters: list[tuple[str, str]]
+
+    @classmethod
+    def of(cls, url: str) -> _Parts:
+        """People often do not encode a password, so it may have any character.
+
+        The login therefore ends at the last @ that is not in a parameter of the driver.
+
+        Raises:
+            UsageError: the scheme is unknown, or the end of the password is not clear.
+        """
+        driver, text = dialect_of_url(url).driver, url.partition("://")[2]
+        ends = [] if text.startswith("/") else [it.start() for it in re.finditer("@", text)]
+        for end in (-1, *ends):
+            place, _, query = text[end + 1 :].partition("?")
+            hosts, slash, database = place.partition("/")
+            login = None if end < 0 else text[:end]
+            parts = cls(login, hosts, slash + database, _parameters(query, driver))
+            is_place = "@" not in place and all(map(_HOST.fullmatch, hosts.split(",")))
+            if is_place and not any(_ends_login(*it, driver) for it in parts.parameters):
+                break
+        # A password among the parameters may be the rest of the login's password, or the reverse.
+        names = re.findall(r"[?&]([\w.-]+)=", login or "")
+        names += [name for name, it in parts.parameters if "@" in it and ":" in (login or "")]
+        if any(_SECRET.fullmatch(it) and not it.startswith("ssl") for it in names):
+            raise UsageError("It is not clear where the URL's password ends. Percent-encode it.")
+        return parts
+
+
+def _parameters(query: str, driver: str) -> list[tuple[str, str]]:
+    """The names and values in a query. A password ends only before a parameter of the driver."""
+    found: list[tuple[str, str]] = []
+    for part in query.split("&") if query else ():
+        name, equals, value = part.partition("=")
+        follows_secret = found and _SECRET.fullmatch(found[-1][0])
+        if follows_secret and not (equals and name in parameters_of(driver)):
+            found[-1] = found[-1][0], f"{found[-1][1]}&{part}"
+        else:
+            found.append((name, value))
+    return found
+
+
+def _ends_login(name: str, value: str, driver: str) -> bool:
+    """Whether what looks like a parameter is rather the end of a password, and the host."""
+    if "@" not in name + value or _SECRET.fullmatch(name):
+        return False
+    has_host = re.search("@.*:" if _PATH.fullmatch(name) else "@.*[:/]", value, re.DOTALL)
+    return bool(has_host) or name not in parameters_of(driver)
+
+
 def without_password(url: str) -> str:
-    """Moves the password of a URL to an environment variable, and names that in its place.
+    """Moves the passwords of a URL to environment variables, and names these in their place.
 
-    So the password is in no plan, report or command, and child processes can still repeat the run.
+    So a password is in no plan, report or command, and child processes can still repeat the run.
+
+    Raises:
+        UsageError: the text is not a URL, so its password cannot be found.
     """
+    if not url:
+        return url
+    parts = _Parts.of(url)
+    user, colon, password = (parts.login or "").partition(":")
+    login = "" if parts.login is None else f"{user}{colon}{_hidden(password)}@"
+    query = "&".join(
+        f"{name}={_hidden(it) if _SECRET.fullmatch(name) else it}" for name, it in parts.parameters
+    )
+    return f"{url.partition('://')[0]}://{login}{parts.hosts}{parts.path}{query and '?'}{query}"
 
-    def hidden(found: re.Match[str]) -> str:
-        if not found["password"] or _VARIABLE.fullmatch(found["password"]):
-            return found[0]
-        secret = unquote(found["password"])
-        names = (PASSWORD if it == 1 else f"{PASSWORD}_{it}" for it in count(1))
-        name = next(it for it in names if os.environ.setdefault(it, secret) == secret)
-        start, end = found.span("password")
-        return f"{url[found.start() : start]}${{{name}}}{url[end : found.end()]}"
 
-    for pattern in _PASSWORDS:
-        url = pattern.sub(hidden, url)
-    return url
+def _hidden(password: str) -> str:
+    if not password or _VARIABLE.fullmatch(password):
+        return password
+    secret = _checked(unquote(password))
+    names = (PASSWORD if it == 1 else f"{PASSWORD}_{it}" for it in count(1))
+    return next(f"${{{it}}}" for it in names if os.environ.setdefault(it, secret) == secret)
+
+
+def _checked(text: str) -> str:
+    """Refuses what drivers cannot send, because their errors would quote it."""
+    if re.search(r"[\0\ud800-\udfff]", text):
+        raise UsageError("The URL has a null byte or is not UTF-8. Write a percent sign as %25.")
+    return text
 
 
 def _expanded(text: str) -> str:
     """Decodes a part of a URL, and replaces each ``${VARIABLE}`` by its value."""
     try:
-        return _VARIABLE.sub(lambda it: os.environ[it[1]], unquote(text))
+        return _checked(_VARIABLE.sub(lambda it: os.environ[it[1]], unquote(text)))
     except KeyError as error:
         raise UsageError(
             f"The URL needs the environment variable {error.args[0]}. Set it, for example to the "
@@ -107,15 +169,15 @@ class Url:
         Raises:
             UsageError: it is not valid, or names an environment variable that is not set.
         """
-        dialect, parts = dialect_of_url(text), _URL.fullmatch(text)
-        if dialect is SQLITE:
+        dialect, parts = dialect_of_url(text), _Parts.of(text)
+        if not dialect.port:
             slash, file = text.partition("://")[2][:1], _expanded(text.partition(":///")[2])
             if slash != "/" or file in ("", ":memory:") or "?" in file:
                 raise UsageError("The URL of SQLite must name only a file: sqlite:///test.db")
             return cls(dialect, (), file)
         example = f"{dialect.name}://USER:PASSWORD@{{address:{dialect.port}}}/DATABASE"
-        found = [_HOST.fullmatch(it) for it in parts["hosts"].split(",")] if parts else []
-        if parts is None or not all(found):
+        found = [_HOST.fullmatch(it) for it in parts.hosts.split(",")] if parts.hosts else []
+        if not all(found):
             raise UsageError(f"The URL has no valid host. Write {example}.")
         hosts = tuple(
             Host(
@@ -126,22 +188,13 @@ class Url:
             for it in found
             if it
         )
-        user = parts["user"] or parts["only_user"]
-        database, user, password = (
-            _expanded(it or "") for it in (parts["database"], user, parts["password"])
-        )
-        query = parse_qsl((parts["query"] or "").replace("%", "%25").replace("+", "%2B"))
-        url = cls(dialect, hosts, database, user, password, {k: _expanded(v) for k, v in query})
-        if url.library == "pymysql" and (len(hosts) > 1 or hosts[0].name == _ALL or not database):
+        user, _, password = (parts.login or "").partition(":")
+        database, user, password = map(_expanded, (parts.path[1:], user, password))
+        several = len(hosts) > 1 or any(it.name == _ALL for it in hosts)
+        if dialect.driver == MYSQL.driver and (several or not database):
             raise UsageError(f"The URL must name one host and a database. Write {example}.")
-        return url
-
-    @property
-    def library(self) -> str:
-        """The module of the driver."""
-        if self.dialect is SQLITE:
-            return "sqlite3"
-        return "pymysql" if self.dialect in (MYSQL, MARIADB) else "psycopg"
+        settings = {name: _expanded(it) for name, it in parts.parameters if it}
+        return cls(dialect, hosts, database, user, password, settings)
 
     @property
     def depends_on_node(self) -> bool:
@@ -155,63 +208,9 @@ class Url:
             UsageError: the driver does not accept the settings.
         """
         addresses = [address for it in self.hosts for address in it.addresses(node)]
-        if len(addresses) > 1:
+        if len(addresses) != 1:
             node.answering = node.named_by("")
-        if self.dialect is SQLITE:
-            return self._sqlite()
-        if self.library == "pymysql":
-            return self._pymysql(addresses[0], timeout_s)
-        return self._psycopg(addresses, timeout_s)
-
-    def _sqlite(self) -> Any:
-        import sqlite3
-
-        is_new = not Path(self.database).exists()
-        connection = sqlite3.connect(self.database, timeout=1)
-        if is_new:  # The mode is stored in the file, so a file of the user keeps its own.
-            connection.execute("PRAGMA journal_mode = WAL")
-        return connection
-
-    def _psycopg(self, addresses: list[Address], timeout_s: float) -> Any:
-        import psycopg
-
-        login = {"user": self.user, "password": self.password, "dbname": self.database}
-        settings: dict[str, Any] = {
-            "host": ",".join(it.host for it in addresses),
-            "port": ",".join(str(it.port) for it in addresses),
-            "connect_timeout": ceil(timeout_s),
-            **{name: it for name, it in login.items() if it},
-            **self.settings,
-        }
-        try:
-            # Poolers such as PgBouncer may not support prepared statements.
-            return psycopg.connect(prepare_threshold=None, **settings)
-        except (psycopg.ProgrammingError, TypeError) as error:
-            raise UsageError(f"The URL has a wrong parameter: {str(error).strip()}") from None
-
-    def _pymysql(self, address: Address, timeout_s: float) -> Any:
-        import pymysql
-
-        settings: dict[str, Any] = {
-            "host": address.host,
-            "port": address.port,
-            "user": self.user or None,
-            "password": self.password.encode(),
-            "database": self.database,
-            **dict.fromkeys(("connect_timeout", "read_timeout", "write_timeout"), timeout_s),
-            **{name: _typed(name, it) for name, it in self.settings.items()},
-        }
-        try:
-            return pymysql.connect(**settings)
-        except (TypeError, ValueError) as error:
-            raise UsageError(f"The URL has a wrong parameter: {error}") from None
-
-
-def _typed(name: str, text: str) -> object:
-    """Converts a query parameter to the type that PyMySQL expects."""
-    if "passw" in name:
-        return text
-    return int(text) if text.isdigit() else {"true": True, "false": False}.get(text.lower(), text)
+        return CONNECT[self.dialect.driver](self, addresses, timeout_s)
 
 
 @dataclass(frozen=True, slots=True)

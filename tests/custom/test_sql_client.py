@@ -21,10 +21,12 @@ from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.operations import CRITICAL, FIRST_FINAL, Call, Outcome
 from harness.core.protocols import TargetOptions
 from harness.runtime.unmanaged import Unmanaged
+from harness.target.adapters.sql_drivers import CONNECT
 from harness.target.adapters.sql_target import SqlTarget
 
 POSTGRESQL, COCKROACHDB = "PostgreSQL 18.0", "CockroachDB CCL v25.2"
 YUGABYTEDB, MYSQL, MARIADB = "PostgreSQL 15.2-YB-2.25", "8.4.2", "10.11.14-MariaDB"
+TIDB = "8.0.11-TiDB-v8.5.0"
 
 APPEND = Call("txn", None, (("append", 3, 7), ("r", 3, None)))
 READ = Call("txn", None, (("r", 3, None),))
@@ -57,13 +59,15 @@ class Server:
                 return answer() if callable(answer) else answer
         if "ISOLATION LEVEL" in statement:
             self.level = statement.partition("LEVEL ")[2]
-        if statement.startswith("INSERT INTO harness_run"):
-            self.tables["mark"] = [parameters[1:]]
+        if statement.startswith("SELECT 1 FROM"):
+            raise state("42P01")
+        if found := re.fullmatch(r"INSERT .*_owner.* (\d+)\)", statement):
+            self.tables["mark"] = [[found[1]]]
         known = {
             "SELECT version": [[self.version]],
             "read_only": [[int(self.read_only)]],
             "SHOW": [[self.level]],
-            "FROM harness_run": self.tables.get("mark", []),
+            "SELECT * FROM": self.tables.get("mark", []),
             "SELECT v": [["1,7"]],
         }
         return next((rows for words, rows in known.items() if words in statement), None)
@@ -143,8 +147,12 @@ ABORTS = [
     (YUGABYTEDB, state("XX000", "Restart read required at: …")),
     *((it, Exception(code, "refused")) for it in (MYSQL, MARIADB) for code in (1213, 1205, 1020)),
     (MARIADB, Exception(1047, "WSREP has not yet prepared node for application use")),
+    (MYSQL, Exception(3101, "Plugin instructed the server to rollback the current transaction.")),
+    (MYSQL, Exception(1180, "Got error 149 - 'Lock deadlock; Retry transaction' during COMMIT")),
 ]
 DOUBTS = [
+    (YUGABYTEDB, state("40001", "Commit of expired transaction")),
+    (YUGABYTEDB, state("40001", "aborted\nDETAIL: Transaction 7 expired or aborted by a conflict")),
     (POSTGRESQL, state(None, "server closed the connection unexpectedly")),
     *((POSTGRESQL, state(it)) for it in ("08007", "57P01", "57014", "40003", "58030")),
     (POSTGRESQL, ConnectionResetError(23, "a number of the operating system")),
@@ -303,9 +311,7 @@ def test_the_primary_gets_the_tables_and_counts_as_the_leader():
     primary = Server()
     standby = Server(read_only=True, tables=primary.tables)
     assert get_ready(standby, primary) == {"n1": "candidate", "n2": "leader"}
-    assert (standby.count("CREATE"), primary.count("CREATE")) == (0, 2)
-    named = {it for sent, _ in primary.got for it in re.findall(r"(?:EXISTS|INTO) (\w+)", sent)}
-    assert named == {"harness_lists", "harness_run"}
+    assert (standby.count("CREATE"), primary.count("CREATE")) == (0, 1)
 
 
 def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
@@ -313,7 +319,7 @@ def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
         raise NodeFailure(await problem())
 
     monkeypatch.setattr("harness.target.adapters.sql_target.await_ready", once)
-    with pytest.raises(NodeFailure, match="n2 lacks the tables that this run created"):
+    with pytest.raises(NodeFailure, match="n2 lacks the table that this run created"):
         get_ready(Server(), Server(read_only=True, tables={"mark": [[-1]]}))
 
 
@@ -331,6 +337,19 @@ def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
             "snapshot-isolation",
             "This MariaDB does not run snapshot-isolation",
         ),
+        (Server(TIDB), "", "TiDB has no isolation level serializable. Pass --isolation"),
+        (
+            Server(MYSQL, answers={"UPDATE": Exception(3098, "The table does not comply")}),
+            "",
+            "This MySQL does not run serializable: .* Pass another --isolation",
+        ),
+        *(
+            (Server(YUGABYTEDB, answers=it), "read-committed", "but runs repeatable read")
+            for it in (
+                {"SELECT yb_get": [["repeatable read"]]},
+                {"SELECT yb_get": state("42883"), "SHOW yb_effective": [["repeatable read"]]},
+            )
+        ),
         (Server("DuckDB"), "", "no SQL for the database 'DuckDB'"),
         (
             Server(answers={"SELECT": Exception("FATAL:  password authentication failed")}),
@@ -346,7 +365,8 @@ def test_what_waiting_does_not_repair_is_a_usage_error(server, isolation, words)
 
 
 @pytest.mark.parametrize(
-    ("version", "lock"), [(POSTGRESQL, "SELECT pg_try_advisory_lock"), (MYSQL, "SELECT GET_LOCK")]
+    ("version", "lock"),
+    [(POSTGRESQL, "SELECT pg_try_advisory_xact_lock"), (MYSQL, "SELECT GET_LOCK")],
 )
 def test_a_database_that_another_run_has_locked_is_refused(version, lock):
     async def main():
@@ -369,3 +389,11 @@ def test_two_runs_use_one_file_of_sqlite_only_one_after_the_other(tmp_path):
                     await run().__aenter__()
 
     asyncio.run(main())
+
+
+def test_tidb_is_not_held_to_the_promise_of_mysql(monkeypatch):
+    server, options = Server(TIDB), {"sql": "mysql://db/shop", "isolation": "repeatable-read"}
+    monkeypatch.setitem(CONNECT, "pymysql", lambda *_: Connection(server))
+    with pytest.raises(UsageError, match="Begin the URL with tidb://"):
+        get_ready(server, **options, promise="repeatable-read")
+    get_ready(server, **options, promise="snapshot-isolation")

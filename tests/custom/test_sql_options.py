@@ -13,6 +13,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runs.config import combinations, with_file
 from harness.runs.options import spec_from
 from harness.runs.prepare import prepare
+from harness.target.adapters.sql_drivers import CONNECT
 from harness.target.adapters.sql_url import PASSWORD, Host, Url, without_password
 
 POSTGRESQL, SQLITE = "postgresql://app@db.invalid/shop", "sqlite:///test.db"
@@ -84,6 +85,7 @@ def test_a_suite_keeps_its_passwords_apart_and_out_of_its_labels(tmp_path):
 @pytest.mark.parametrize(
     ("options", "isolation", "promise"),
     [
+        ({"sql": "tidb://db.invalid/x"}, "snapshot-isolation", "snapshot-isolation"),
         ({"sql": SQLITE}, "serializable", "serializable"),
         ({"sql": POSTGRESQL, "isolation": "repeatable-read"}, None, "snapshot-isolation"),
         (
@@ -188,3 +190,13 @@ def test_a_test_replaces_the_url_of_harness_toml(own, expected, tmp_path, monkey
     merged = with_file(own)
     assert merged.keys() == expected
     assert own.items() <= merged.items()
+
+
+def test_connections_to_mysql_share_their_tls_context():
+    def made(ssl):
+        return CONNECT["pymysql"](Url.parse(f"mysql:///x?defer_connect=true&ssl={ssl}"), [], 1)
+
+    assert made("true").ctx is made("true").ctx
+    assert not made("false").ssl
+    with pytest.raises(UsageError, match="Write ssl=true or ssl=false"):
+        made("maybe")

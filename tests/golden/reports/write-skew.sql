@@ -3,24 +3,27 @@
 -- database has prevented the anomaly.
 
 -- Session A: set-up
-DROP TABLE IF EXISTS harness_example;
-CREATE TABLE harness_example (k BIGINT PRIMARY KEY, v TEXT NOT NULL);
+DROP TABLE IF EXISTS harness_65dfcd93ae;
+CREATE TABLE harness_65dfcd93ae (k BIGINT PRIMARY KEY, v TEXT NOT NULL);
 
 -- Session A: T1
 BEGIN ISOLATION LEVEL SERIALIZABLE;
-SELECT v FROM harness_example WHERE k = 3;  -- saw: no row
+SELECT v FROM harness_65dfcd93ae WHERE k = 3;  -- saw: no row
 
 -- Session B: T2
 BEGIN ISOLATION LEVEL SERIALIZABLE;
-SELECT v FROM harness_example WHERE k = 4;  -- saw: no row
+SELECT v FROM harness_65dfcd93ae WHERE k = 4;  -- saw: no row
 
 -- Session A: T1
-INSERT INTO harness_example (k, v) VALUES (4, '7') ON CONFLICT (k) DO UPDATE SET v = harness_example.v || ',' || '7';
+INSERT INTO harness_65dfcd93ae (k, v) VALUES (4, '7') ON CONFLICT (k) DO UPDATE SET v = harness_65dfcd93ae.v || ',' || '7';
 COMMIT;
 
 -- Session B: T2
-INSERT INTO harness_example (k, v) VALUES (3, '9') ON CONFLICT (k) DO UPDATE SET v = harness_example.v || ',' || '9';
+INSERT INTO harness_65dfcd93ae (k, v) VALUES (3, '9') ON CONFLICT (k) DO UPDATE SET v = harness_65dfcd93ae.v || ',' || '9';
 COMMIT;
+
+-- Session A: clean-up
+DROP TABLE IF EXISTS harness_65dfcd93ae;
 
 -- If all statements succeed with these answers, this is what is wrong:
 -- Write skew (G2-item): Transactions missed each other's writes, so none can

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import random
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pytest
 
-from harness.core.operations import History
-from harness.core.verdict import Anomaly
-from harness.reports.isolation import Proof
+from harness.checker import check_isolation
+from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.sql_script import Script
+from harness.core.verdict import Anomaly, Verdict
+from harness.reports.isolation import Proof, examples
+from harness.reports.script import playable
+from tests.random_transactions import MODELS, random_history
 from tests.unit.reports import golden
 from tests.unit.reports import transactions as made
 from tests.unit.reports.transactions import anomaly, answer_of, script_of, statements
@@ -69,7 +75,7 @@ def repeats(script: str, level: str) -> bool:
     """Whether all statements of a script succeed with the answers in its comments."""
     database, began = Database(level), set()
     for session, statement, expected in statements(script):
-        numbers, verb = [*map(int, re.findall(r"\d+", statement))], statement.split()[0]
+        numbers, verb = [*map(int, re.findall(r"\b\d+", statement))], statement.split()[0]
         rows = []
         if verb in ("BEGIN", "START"):
             assert session not in began
@@ -116,7 +122,11 @@ def random_transactions(rng: random.Random, level: str, write: str) -> Anomaly |
 
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("write", ["append", "w"])
-def test_a_script_gives_the_answers_of_any_interleaving(level: str, write: str) -> None:
+def test_a_script_gives_the_answers_of_any_interleaving(
+    level: str, write: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Most of these interleavings have no anomaly, and would get no script.
+    monkeypatch.setattr("harness.reports.script.may_be_serial", lambda *_: False)
     rng = random.Random(1)
     found = [it for _ in range(150) if (it := random_transactions(rng, level, write))]
     assert len(found) > 40
@@ -197,6 +207,7 @@ def test_reads_at_a_replica_are_marked() -> None:
     [
         ("strict-serializable", "SERIALIZABLE"),
         ("strong-session-read-committed", "READ COMMITTED"),
+        ("repeatable-read", "SERIALIZABLE"),
         ("causal", "REPEATABLE READ"),
     ],
 )
@@ -227,3 +238,59 @@ def test_an_element_that_was_read_twice_is_appended_once() -> None:
     script = script_of(anomaly("duplicate-elements", [[("append", 1, 1)], [("r", 1, (1, 1))]]))
     assert script.count("INSERT") == 1
     assert "-- saw: 1,1" in script
+
+
+@pytest.mark.parametrize("write", ["append", "w"])
+def test_the_read_that_shows_a_loss_follows_the_commit(write: str) -> None:
+    lost = anomaly("lost", [[(write, 1, 5)], [("r", 1, None)]])
+    script = with_operations(lost, start=(0, 20), end=(10, 30))
+    assert headings(script) == ["A: T1", "B: T2"]
+    assert not any(repeats(script, it) for it in LEVELS)
+    assert with_operations(lost, start=(0, 5), end=(10, 30)) == ""
+
+
+def random_proofs(number: int) -> Iterator[tuple[str, str, Proof]]:
+    """The model, the promise and the proof of each violation in some random histories."""
+    record = replace(made.run(made.WRITE_SKEW), plan=None)
+    for seed in range(number):
+        kind, history = random_history(f"script {seed}")
+        promise = random.Random(seed).choice([*ISOLATION_LEVELS])
+        result = check_isolation(history, promise, model=MODELS[kind])
+        for found in examples(result) if result.anomalies else ():
+            yield MODELS[kind], promise, Proof.of(found, promise, replace(record, history=history))
+
+
+def history_of(script: Script) -> History:
+    """What the harness would record if a database gave the answers of a script."""
+    done: list[Operation] = []
+    begun: dict[str, tuple[int, list[Any]]] = {}
+    for at, line in enumerate(script.lines):
+        is_alone = line.session not in begun and line.action != "BEGIN"
+        start, steps = begun.setdefault(line.session, (2 * at, []))
+        f, key = line.action[0], line.action[1]
+        if line.answer:
+            numbers = tuple(map(int, re.findall(r"\d+", line.answer)))
+            rows = tuple(zip(numbers[::2], numbers[1::2], strict=False))
+            value = numbers if script.table.value == "TEXT" else next(iter(numbers), None)
+            steps.append((f, key, rows if f == "rp" else value))
+        elif isinstance(line.action, tuple) and f not in ("r", "rp"):
+            steps.append(line.action)
+        if is_alone or line.action in ("COMMIT", "ROLLBACK"):
+            del begun[line.session]
+            outcome = Outcome.FAIL if line.action == "ROLLBACK" else Outcome.OK
+            call = Call("init" if line.part == "T0" else "txn", None, tuple(steps))
+            done.append(
+                Operation(start, ord(line.session), call, outcome, start, 2 * at + 1, call.value)
+            )
+    return History(sorted(done, key=lambda it: it.start))
+
+
+@pytest.mark.parametrize("number", [400, pytest.param(10_000, marks=pytest.mark.soak)])
+def test_the_answers_of_every_script_violate_the_promise(number: int) -> None:
+    scripts = 0
+    for model, promise, proof in random_proofs(number):
+        if script := playable(proof.anomaly, proof.operations, proof.database):
+            scripts += 1
+            result = check_isolation(history_of(script), promise, model=model)
+            assert result.verdict is Verdict.INVALID, f"{promise}\n{proof.script()}"
+    assert scripts > number / 4

@@ -1,0 +1,88 @@
+"""Tests with SQLite which tables a run uses, and that it leaves all others alone."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import sqlite3
+from contextlib import asynccontextmanager, closing
+from typing import Any
+
+import pytest
+
+from harness.core.cluster import Provision
+from harness.core.operations import Call
+from harness.core.protocols import TargetOptions
+from harness.runtime.unmanaged import Unmanaged
+from harness.target.adapters.sql_target import SqlTarget
+
+
+@asynccontextmanager
+async def running(url, folder, *, locks=False, **more):
+    """The target of a run that is ready for its load, and its cluster."""
+    options: dict[str, Any] = {
+        "workload": "list-append",
+        "model": "list-append",
+        "operation_timeout_s": 60,
+    }
+    target = SqlTarget(TargetOptions(sql=url, **options | more))
+    request = Provision("test", ("n1",), folder, target=target if locks else None)
+    async with Unmanaged().provision(request) as cluster:
+        await target.await_ready(cluster, 120)
+        yield target, cluster
+        await target.release_data(cluster)
+
+
+async def append(run, element):
+    """Appends to a list, and returns the list."""
+    target, cluster = run
+    async with target.client(cluster, "n1", 0) as client:
+        done = await client.invoke(Call("txn", None, (("append", 1, element), ("r", 1, None))), 60)
+    assert done.value, done.error
+    return done.value[1][2]
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        "TABLE harness_lists (k BIGINT PRIMARY KEY, v TEXT NOT NULL)",
+        "TABLE harness_lists AS SELECT 1 AS k, '5' AS v",
+        "TABLE HARNESS_LISTS AS SELECT 'saddle' AS name",
+        "VIEW harness_lists AS SELECT * FROM harness_run",
+        "INDEX harness_lists ON harness_run (k)",
+    ],
+)
+def test_what_the_user_made_stays_as_it_is(own, tmp_path):
+    async def main():
+        for element in (1, 2):
+            async with running(f"sqlite:///{tmp_path}/db", tmp_path) as run:
+                assert await append(run, element) == (element,)
+                assert run[0].settings()["table"] == "harness_lists_2"
+
+    with closing(sqlite3.connect(tmp_path / "db")) as user:
+        user.executescript(f"CREATE TABLE harness_run AS SELECT 0 AS k, 7 AS v; CREATE {own}")
+        before = [*user.iterdump()]
+        asyncio.run(main())
+        assert [it for it in user.iterdump() if "harness_lists_2" not in it] == before
+        assert [*user.execute("SELECT v FROM harness_lists_2 WHERE k = 1")] == [("2",)]
+
+
+def test_a_second_run_without_the_lock_leaves_the_data_of_the_first(tmp_path):
+    async def main(url):
+        async with running(url, tmp_path) as first:
+            await append(first, 1)
+            async with running(url, tmp_path) as second:
+                assert await append(second, 2) == (2,)
+            assert await append(first, 3) == (1, 3)
+
+    asyncio.run(main(f"sqlite:///{tmp_path}/db"))
+
+
+def test_the_file_of_sqlite_is_not_locked(tmp_path):
+    async def main():
+        async with running(f"sqlite:///{tmp_path}/db", tmp_path, locks=True):
+            with (tmp_path / "db").open() as file:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    asyncio.run(main())
+    assert not [*tmp_path.glob("*lock")]
