@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl
+from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
 from harness.core.faults import Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
@@ -29,6 +29,8 @@ PROBES_TO_PROVE_UNDONE = 120
 With a loss of 10 %, the chance that all of them pass is 3 in a million.
 """
 NO_COUNTS = LinkCounts()
+CONTACT_LIMIT_S = 3.0
+"""How long a fault waits for evidence that the servers use its links."""
 
 Counts = Mapping[Link, LinkCounts]
 COUNTERS = {
@@ -50,6 +52,16 @@ def grown(before: Counts, after: Counts, link: Link, counter: str) -> int:
     """How much a counter of a link has grown between two readings."""
     now, then = (counts.get(link, NO_COUNTS) for counts in (after, before))
     return int(getattr(now, counter) - getattr(then, counter))
+
+
+async def if_used(proof: Proof, network: NetworkControl, links: frozenset[Link]) -> Proof:
+    """The proof of a fault of these links, unless it has hit only probes and other programs."""
+    if not proof.holds or not isinstance(network, SeesConnections):
+        return proof
+    if not await network.is_direct(links, CONTACT_LIMIT_S):
+        words = "the servers do not use these links, perhaps because of NAT or a proxy"
+        return Proof(False, words, proof.figures)
+    return proof
 
 
 @dataclass(kw_only=True)
@@ -208,7 +220,8 @@ class LinkFault:
         """Checks that packets were affected."""
         count, links = await self.affected(context.cluster.network), len(self.links)
         figures: dict[str, Value] = {self.counter: count, "links": links, "bursts": self.bursts}
-        return Proof(count > 0, f"{count or 'no'} packets {self.counter}", figures)
+        proof = Proof(count > 0, f"{count or 'no'} packets {self.counter}", figures)
+        return await if_used(proof, context.cluster.network, self.links)
 
     async def end(self, context: FaultContext) -> Proof:
         """Undoes the change. Checks that no more packets are affected."""

@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from random import Random
 from typing import Literal
 
-from harness.core.cluster import CLIENTS, Link, NetworkControl
+from harness.core.cluster import CLIENTS, Link, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis import shapes
 from harness.nemesis.faults import ASK_S, Times, read, serving, state_of, stop, until
+from harness.nemesis.links import if_used
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import (
     DOWN,
@@ -64,6 +65,8 @@ class PartitionFault:
     links: tuple[Link, ...] = ()
     reject: bool = False
 
+    cut_at_s = 0.0
+
     def __post_init__(self) -> None:
         if self.shape not in SHAPES:
             raise UsageError(f"fault partition: unknown shape {self.shape!r}")
@@ -86,11 +89,15 @@ class PartitionFault:
         waits = hits_leader or (self.shape.endswith("bridge") and bool(context.traffic))
         leader = await (find_leader(context) if waits else context.leader(LEADER_NAME_S))
         cut = self._cut_with_traffic(context, leader)
-        self.before = await context.cluster.network.dropped()
+        network = context.cluster.network
+        if isinstance(network, SeesConnections):
+            await network.is_direct(cut.links)  # The cut may end the connections that show this.
+        self.before = await network.dropped()
         # Noted before the call, so that `end` undoes a cut that failed halfway.
         self.cut = cut
         context.take("cut", cut.links)
         await self.apply(context)
+        self.cut_at_s = asyncio.get_running_loop().time()
         data: dict[str, Value] = {
             "shape": self.shape,
             "groups": cut.groups,
@@ -121,7 +128,7 @@ class PartitionFault:
         await context.cluster.network.cut(context.id, self.cut.drops, reject=self.reject)
 
     async def prove_quickly(self, context: FaultContext) -> Proof:
-        """Waits until the partition has dropped a packet. Makes no other checks.
+        """Waits until the partition has dropped a packet on links that the servers use.
 
         A short partition has no time for more.
         """
@@ -133,7 +140,8 @@ class PartitionFault:
         dropped = await until(count, DROP_LIMIT_S)
         if not dropped:
             return Proof(False, "the partition dropped no packets", {"dropped": 0})
-        return Proof(True, f"{dropped} packets dropped", {"dropped": dropped})
+        proof = Proof(True, f"{dropped} packets dropped", {"dropped": dropped})
+        return await if_used(proof, context.cluster.network, self.cut.links)
 
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that exactly the planned links are cut, and that packets were dropped.
@@ -166,12 +174,21 @@ class PartitionFault:
             return Proof(False, f"packets still pass {_show(leaks)}", figures)
         if surplus:
             return Proof(False, f"links outside the partition are cut: {_show(surplus)}", figures)
+        if detour := await self._detour(network):
+            return Proof(False, f"NAT or a proxy bypasses the cut: {detour}", figures)
         if idle:
             return Proof(False, f"no packet was dropped on {_show(idle[0])}", figures)
         if not quick.holds:
             return Proof(False, quick.words, figures)
         words = f"{quick.words}, no probe passed the {len(cut.links)} cut links"
         return Proof(True, words, figures)
+
+    async def _detour(self, network: NetworkControl) -> str | None:
+        """Looks only at the second half of the cut, because earlier data may predate it."""
+        if not isinstance(network, SeesConnections):
+            return None
+        lasted_s = asyncio.get_running_loop().time() - self.cut_at_s
+        return await network.detour(self.cut.links, lasted_s / 2)
 
     async def _surplus(self, context: FaultContext) -> frozenset[Link]:
         """Links on which no probe arrives, although no fault cuts them."""
@@ -254,6 +271,7 @@ class FlappingFault(PartitionFault):
             await context.cluster.network.cut(context.id, {})
             await asyncio.sleep(whole_ms / 1000)
             await self.apply(context)
+            self.cut_at_s = asyncio.get_running_loop().time()
             self.cuts += 1
             if self.over:
                 return

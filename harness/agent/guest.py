@@ -107,7 +107,11 @@ class Guest(Agent):
             raise Refused("the machine has no IPv4 address")
         home = found.home if isinstance(found, Command) else NO_HOME
         besides = tuple(it for it in own if it != address)
-        machine = Machine(node, address, netns, home, besides=besides, find=found.processes)
+        # An agent that controls only the links of a Pod does not see the server's processes.
+        shared = "server" in roles
+        machine = Machine(
+            node, address, netns, home, besides=besides, find=found.processes, shared=shared
+        )
         self._services[node] = found
         if self._links is not None:
             self._record(RULES, node)

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import product
 
-from harness.agent import machines, rules
+from harness.agent import contacts, machines, rules
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.queueing import Shaper
 from harness.agent.ruleset import Rules, Senders, uses_ipv6
@@ -53,6 +53,7 @@ class Links:
         }
         """Each sender → its addresses. Those of a stopped node are the ones that it may get."""
         self._senders = dict(self._addresses)
+        self._spared = guard.spared
         self._cuts: Mapping[Link, str] = {}
         self._passed: Counter[Link] = Counter()
         """The packets that the firewall has counted without dropping them."""
@@ -91,6 +92,14 @@ class Links:
         passed = Counter({link: new[link] for link in links})
         self._passed += passed
         return passed
+
+    async def connections(self, listen_s: float) -> dict[str, object]:
+        """Node → the connections of its server."""
+        senders = self._addresses.keys() - {CLIENTS, OBSERVERS}
+        nodes = {address: it for it in sorted(senders) for address in self._addresses[it]}
+        own = dict(self._machines)
+        asked = (contacts.describe(it, nodes, self._spared, listen_s) for it in own.values())
+        return dict(zip(own, await asyncio.gather(*asked)))
 
     def shape(self, links: Mapping[Link, Behaviour]) -> None:
         """Sets the behaviour of these links, and removes it from all others."""

@@ -66,6 +66,7 @@ class Machine:
             is then the server, which the agent neither starts nor ends.
         besides: its IPv4 addresses in further networks.
         find: finds the server's processes, if the node's network has other processes, too.
+        shared: whether only the sockets of these processes are the server's.
     """
 
     node: str
@@ -76,6 +77,7 @@ class Machine:
     external: bool = False
     besides: tuple[str, ...] = ()
     find: Callable[[], list[Process]] | None = None
+    shared: bool = False
 
 
 @dataclass(frozen=True)
@@ -127,6 +129,14 @@ def find_processes(
                 found.append(_read(int(entry.name)))
     living = (it for it in found if zombies or it.state not in "ZX")
     return sorted(living, key=lambda process: (process.started, process.pid))
+
+
+def open_files(pid: int) -> Iterator[tuple[Path, str]]:
+    """The descriptors of a process in /proc, each with its target. Empty if they are hidden."""
+    with suppress(OSError):
+        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            with suppress(OSError):  # The process has closed it meanwhile.
+                yield descriptor, str(descriptor.readlink())
 
 
 def listening_ports(machine: Machine | None = None) -> list[int]:

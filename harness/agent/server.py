@@ -263,6 +263,9 @@ class Agent:
         counts = await self._link_controls().traffic(seconds)
         return {"links": [[*link, count] for link, count in sorted(counts.items())]}
 
+    async def _do_connections(self, listen_s: float) -> Answer:
+        return {"nodes": await self._link_controls().connections(listen_s)}
+
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
         controls = self._link_controls()
         controls.shape({self._link(source, to): Behaviour(**how) for source, to, how in links})

@@ -206,6 +206,20 @@ class CountsTraffic(Protocol):
 
 
 @runtime_checkable
+class SeesConnections(Protocol):
+    """A :class:`NetworkControl` whose links the servers may bypass, through NAT or a proxy."""
+
+    async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
+        """Whether the servers at both ends of one of the links talk to other nodes directly.
+
+        Waits up to ``limit_s`` for evidence. The evidence of earlier calls counts, too.
+        """
+
+    async def detour(self, links: Collection[Link], within_s: float) -> str | None:
+        """How data has bypassed one of these cut links in the last ``within_s``, or None."""
+
+
+@runtime_checkable
 class HoldsPackets(Protocol):
     """A :class:`NetworkControl` that can hold packets back and deliver them later."""
 

@@ -44,7 +44,8 @@ def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) 
 
 def separates(fault: FaultRecord, one: str, other: str) -> bool:
     """Whether a fault cuts the link between two nodes, in at least one direction."""
-    return not _cut_links([fault]).isdisjoint(((one, other), (other, one)))
+    missed = not (fault.took_effect.holds or fault.is_unchecked)
+    return not missed and not _cut_links([fault]).isdisjoint(((one, other), (other, one)))
 
 
 def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str]:

@@ -34,6 +34,7 @@ from harness.core.cluster import (
 )
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.client_network import ClientNetwork
+from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
@@ -148,6 +149,7 @@ class Network:
     """Controls the links between nodes by requests to the agent.
 
     Implements :class:`~harness.core.cluster.NetworkControl`,
+    :class:`~harness.core.cluster.SeesConnections`,
     :class:`~harness.core.cluster.CountsTraffic` and :class:`~harness.core.cluster.HoldsPackets`.
     """
 
@@ -155,6 +157,7 @@ class Network:
         self._agent = agent
         self._probe_numbers = itertools.count(1)
         self._faults = LinkFaults(nodes)
+        self._paths = Paths(agent)
         self._is_cut, self._leak = False, ""
         # Each request carries the union of all owners' wishes, so changes must not overlap.
         self._cutting = asyncio.Lock()
@@ -190,6 +193,12 @@ class Network:
         async with self._cutting, self._counting:
             answer = await self._agent.request("traffic", seconds=seconds)
         return {(source, to): count for source, to, count in answer["links"]}
+
+    async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
+        return await self._paths.is_direct(links, limit_s)
+
+    async def detour(self, links: Collection[Link], within_s: float) -> str | None:
+        return await self._paths.detour(links, within_s)
 
     async def shape(self, owner: str, links: Mapping[Link, LinkBehaviour]) -> None:
         """Changes how links treat packets. Replaces the earlier changes of the fault ``owner``.

@@ -122,7 +122,7 @@ def _window(since: int, until: int, spans: Sequence[_Span], nodes: Sequence[str]
     for fault in (it.fault for it in spans):
         if (fault.kind in STOPS or fault.kind == "membership") and fault.hit:
             affected.update(fault.hit)
-        elif fault.kind == "partition" and "drops" in fault.resolved:
+        elif fault.kind == "partition" and "drops" in fault.resolved and fault.took_effect.holds:
             partitions.append(fault)
         else:
             return None
