@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
+from decimal import Decimal
 from pathlib import Path
 
 from harness.core.events import JudgedSoFar
@@ -217,7 +218,7 @@ def _arguments(option: Option, value: object) -> list[str]:
         case bool():
             return [option.flag]
         case float():
-            return [option.flag, f"{value:g}"]
+            return [option.flag, f"{Decimal(repr(value)).normalize():f}"]
         case tuple() if option.joined:
             return [option.flag, ",".join(map(str, value)) or "none"]
         case tuple():

@@ -8,7 +8,7 @@ other faults, or changes some of its options. Each run has its own command, whic
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
@@ -21,7 +21,7 @@ from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.runs import plugins
 from harness.runs.branches import Branch, before, last_branch_ms
-from harness.runs.swarm import swarm
+from harness.runs.swarm import ANY_WORKLOAD, swarm, with_enough_nodes
 from harness.runs.system import target_kind
 
 FIRST_RUNS = 8
@@ -73,9 +73,9 @@ class GuidedSearch:
         done: the results so far. The caller appends each one, in the order of the runs.
     """
 
-    def __init__(self, spec: RunSpec, runs: int) -> None:
+    def __init__(self, spec: RunSpec, runs: int, workloads: Collection[str] = ANY_WORKLOAD) -> None:
         self.done: list[RunSummary] = []
-        self._spec, self._runs = spec, runs
+        self._spec, self._runs, self._workloads = spec, runs, workloads
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
         self._learned = self._last_new = 0
@@ -90,9 +90,8 @@ class GuidedSearch:
         }
         target, given = target_kind(spec), {it.partition("=")[0] for it in spec.options}
         small = target.for_small_runs if isinstance(target, FitsSmallRuns) else ()
-        self._has_transactions = (
-            TXN in getattr(target, "functions", ()) and spec.workload not in TRANSACTION_MODELS
-        )
+        other = TXN in getattr(target, "functions", ()) and spec.workload not in TRANSACTION_MODELS
+        self._transactions = [it for it in TRANSACTION_MODELS if other and it in workloads]
         self._small = [it for it in small if it.partition("=")[0] not in given]
         self._alone: dict[str, list[RunSpec]] = {it: [] for it in spec.nemeses}
         """For each nemesis, the runs that had no other."""
@@ -116,6 +115,7 @@ class GuidedSearch:
                 spec = self._new()
             else:
                 spec = self._varied(self._promising())
+            spec = with_enough_nodes(spec, self._spec.nodes)
             if spec in made:
                 spec = replace(spec, seed=next(self._seeds))
             made.add(spec)
@@ -161,9 +161,9 @@ class GuidedSearch:
     def _drawn(self) -> RunSpec:
         spec = replace(self._spec, seed=next(self._seeds))
         rng = derive(spec.seed, "guided/transactions")
-        if self._has_transactions and rng.random() < TRANSACTIONS_SHARE:
-            spec = replace(spec, workload=rng.choice([*TRANSACTION_MODELS]))
-        return swarm(spec)
+        if self._transactions and rng.random() < TRANSACTIONS_SHARE:
+            spec = replace(spec, workload=rng.choice(self._transactions))
+        return swarm(spec, workloads=self._workloads)
 
     def _new(self) -> RunSpec:
         """A small run with dense faults, because such a run reaches the most states in a second."""

@@ -13,6 +13,7 @@ from os.path import lexists, normpath
 from pathlib import Path
 
 from harness.core.plan import RunSpec
+from harness.runs.plugins import names_a_class
 
 _PATH = re.compile(r"[^=:,]+")
 """The parts of a word that can be a path, as in ``--config=a.toml`` and ``client.py:Shop``."""
@@ -91,7 +92,7 @@ def _with_system(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
 
 def _with_test(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
     file, colon, name = spec.client.partition(":")
-    is_class = file.endswith(".py") and " " not in file
+    is_class = names_a_class(file) or names_a_class(change(file))
     client = change(file) + colon + name if is_class else _command(spec.client, change)
     return replace(spec, client=client, plugins=tuple(map(change, spec.plugins)))
 

@@ -7,6 +7,7 @@ checkers are in :data:`harness.checker.checks.registry.CHECKERS`.
 from __future__ import annotations
 
 import importlib.util
+import os
 import sys
 from functools import cache
 from importlib.metadata import EntryPoint
@@ -126,6 +127,15 @@ def _classes_in(file: str, what: str) -> list[Any]:
     return [it for it in classes if it.__module__ == name]
 
 
+def names_a_class(text: str) -> bool:
+    """Whether a client is ``FILE.py`` or ``FILE.py:Class``, and no command like ``python c.py``."""
+    file = text.partition(":")[0]
+    if not file.endswith(".py"):
+        return False
+    # Path.is_file would raise an error for a command that is too long to be a path.
+    return " " not in file or os.path.isfile(file)  # noqa: PTH113
+
+
 def client(text: str) -> type | str:
     """The client that a plan names: a class, or the command of a program.
 
@@ -133,7 +143,7 @@ def client(text: str) -> type | str:
         UsageError: there is no such file or class.
     """
     file, _, name = text.partition(":")
-    if text in CLIENT_CLASSES or not file.endswith(".py") or " " in file:
+    if text in CLIENT_CLASSES or not names_a_class(text):
         return CLIENT_CLASSES.get(text, text)
     classes = {it.__name__: it for it in _classes_in(file, "client")}
     if name in classes:

@@ -163,12 +163,12 @@ def check(
     judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
     if not explain and (bare := _unexplained(judged)):
-        return replace(_result(history, judged, bare, took, 0), history=history, model=model)
+        return replace(_result(history, model, judged, bare, took, 0), history=history, model=model)
     limits = explaining(limits)
     extras = Extras(limits, len(history))
     anomalies, partial, stale = _explained(judged, model, extras, timed=history.timed)
     explained = (time.perf_counter() - began) * 1e3 - took
-    result = _result(history, judged, anomalies, took, explained)
+    result = _result(history, model, judged, anomalies, took, explained)
     if anomalies and len(stale) > 1:
         reads = len(of_form(history.operations, _is_answered_read))
         figures = {"reads": reads, "stale_read": len(stale), "stale_by_ns": max(stale.values())}
@@ -197,7 +197,8 @@ def check(
     if weaker:
         result = replace(result, strength=extras.attempt("list of weaker levels", kept, None))
     if promise != LINEARIZABLE:
-        result = _with_invented(judged_by(promise, result, parts(), model, extras), anomalies)
+        result = judged_by(promise, result, parts(), model, extras, _number_judged(history, model))
+        result = _with_invented(result, anomalies)
         if _DESCRIPTION in extras.missing and result.verdict is Verdict.VALID:
             words = "it was not decided whether a read returned data that was never written"
             result = replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=_DESCRIPTION)
@@ -272,6 +273,7 @@ def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
 
 def _result(
     history: History,
+    model: Model,
     judged: Sequence[Judged],
     anomalies: tuple[Anomaly, ...],
     took_ms: float,
@@ -299,7 +301,9 @@ def _result(
             where = f"the search on key {_show_key(cut[0].key)}"
             reason = f"no violation in {decided}; {where} stopped at its limit of {cut[0].limit}"
         return Linearizability(LINEARIZABLE, Verdict.UNKNOWN, reason, (), figures, cut[0].limit)
-    scope = f"{counted(len(history), 'operation')} on {counted(len(judged), 'key')}"
+    scope = (
+        f"{counted(_number_judged(history, model), 'operation')} on {counted(len(judged), 'key')}"
+    )
     reason = f"{scope}: there is a legal order that respects real time"
     assumed = [(item.key, item.assumed) for item in judged if item.assumed is not None]
     if assumed:
@@ -309,6 +313,14 @@ def _result(
             figures[DOUBTFUL] = assumption(doubtful)
             figures[DOUBTFUL_KEYS] = tuple(cast("Value", key) for key, _ in doubtful)
     return Linearizability(LINEARIZABLE, Verdict.VALID, reason, (), figures)
+
+
+def _number_judged(history: History, model: Model) -> int:
+    """The number of operations, without the refused or unanswered ones that prove nothing."""
+    ignored = of_form(
+        history.operations, lambda it: it.outcome is not Outcome.OK and model.action(it) is None
+    )
+    return len(history) - len(ignored)
 
 
 def explaining(limits: Limits) -> Limits:

@@ -133,10 +133,13 @@ violate it. Linearizability is different: if every key is linearizable, the whol
 """
 
 
-def judged_by(promise: str, result: R, parts: Parts, model: Model, extras: Extras) -> R:
+def judged_by(
+    promise: str, result: R, parts: Parts, model: Model, extras: Extras, operations: int
+) -> R:
     """Replaces a verdict about linearizability by a verdict about the weaker level ``promise``.
 
-    ``parts`` are the objects that are not known to be linearizable.
+    ``parts`` are the objects that are not known to be linearizable. ``operations`` is the number
+    of operations that are judged.
     """
     violated: list[Anomaly] = []
     limit: str | None = None
@@ -164,7 +167,7 @@ def judged_by(promise: str, result: R, parts: Parts, model: Model, extras: Extra
         verdict = Verdict.UNKNOWN
         reason = f"it was not decided whether the operations {are} (limit: {limit})"
     elif parts:
-        reason = f"{result.figures['operations']:,} operations {are}"
+        reason = f"{operations:,} operations {are}"
         if result.anomalies:
             reason = f"{reason}; they are not linearizable: {result.anomalies[0].sentence}"
     return replace(
