@@ -31,7 +31,7 @@ from harness.reports.words import (
 LOG_LINES = 5
 MOST_STEPS = 6
 MOST_TRANSACTIONS = 8
-MOST_SCRIPT_LINES = 45
+MOST_SCRIPT_LINES = 48
 """A longer script of a recorded history is not printed."""
 
 MOST_EVENTS = 8

@@ -36,7 +36,7 @@ def json_line(record: RunRecord) -> str:
         "run": path_words(record.folder),
         "seed": record.plan.spec.seed if record.plan else None,
         "sentence": record.ending.sentence,
-        "checkers": {result.checker: checker_data(result, record) for result in record.results},
+        "checkers": checkers_data(record),
         "stats": {
             "operations": {"total": counts.total, **asdict(counts)},
             "faults": {
@@ -81,6 +81,17 @@ def explanation_data(explanation: Explanation) -> dict[str, object]:
 
 def _key(key: Value) -> str | None:
     return None if key is None else show(key)
+
+
+def checkers_data(record: RunRecord) -> dict[str, object]:
+    """The key ``checkers``: the result of each check by its name."""
+
+    def data(result: CheckResult) -> dict[str, object]:
+        bare = checker_data(CheckResult(result.checker, result.verdict, result.reason))
+        name = f"JSON of the check {result.checker}"
+        return record.extras.attempt(name, lambda: checker_data(result, record), bare)
+
+    return {result.checker: data(result) for result in record.results}
 
 
 def checker_data(result: CheckResult, record: RunRecord | None = None) -> dict[str, object]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 import click
 
 from harness.core.errors import UsageError
+from harness.core.isolation import OTHER_NAMES
 from harness.core.units import parse_size, parse_time
 
 
@@ -25,6 +26,19 @@ def checked(name: str, check: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
     convert.__name__ = name
     return convert
+
+
+class Promise(click.Choice):  # type: ignore[type-arg]
+    """A level. Elle's names and the levels ``unlisted`` are accepted too, but not offered."""
+
+    def __init__(self, choices: Sequence[str], unlisted: Collection[str] = ()) -> None:
+        super().__init__(choices)
+        self._unlisted = unlisted
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """The harness's name of the level."""
+        name = OTHER_NAMES.get(value, value)
+        return name if name in self._unlisted else super().convert(name, param, ctx)
 
 
 SECONDS = checked("seconds", lambda value: parse_time(str(value)))

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import click
 
-from harness.cli.option_types import checked
+from harness.cli.option_types import Promise, checked
 from harness.core.plan import Option
 from harness.runs.options import FIELDS, TYPES, option_of, parse, texts
 
@@ -139,7 +139,8 @@ def _kind(
     if kind is bool:
         return {"is_flag": True}
     if option.choices:
-        return {"type": click.Choice(option.choices), "metavar": option.placeholder or None}
+        choice = Promise if name == "promise" else click.Choice
+        return {"type": choice(option.choices), "metavar": option.placeholder or None}
     if kind == tuple[str, ...] and not option.joined:
         return {"multiple": True}
     if kind is str:

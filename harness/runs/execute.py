@@ -59,7 +59,7 @@ def run_once(
         console(RunEnded(record.ending, record.results, record.folder))
         console.verdict(record)
         try:
-            record = explain(record)
+            record = explain(_with_played_scripts(run, record))
             report = reports.build(record)
             reports.write_if_possible(report)
             console.details(report)
@@ -110,15 +110,29 @@ def run_quietly(
 
 def run_blocking(run: PreparedRun, out: Path) -> RunRecord:
     """Like :func:`run_quietly`, but also works in a thread that already runs an event loop."""
+
+    def make(stop: threading.Event | None = None) -> RunRecord:
+        return _with_played_scripts(run, run_quietly(run, out, stop=stop))
+
     if not _has_running_loop():
-        return run_quietly(run, out)
+        return make()
     confirm_run(run)  # In the other thread, Ctrl-C would not end the question.
     stop = threading.Event()
     with ThreadPoolExecutor(1) as other:
         try:
-            return other.submit(run_quietly, run, out, stop=stop).result()
+            return other.submit(make, stop).result()
         finally:
             stop.set()  # Ctrl-C and time limits interrupt only this thread.
+
+
+def _with_played_scripts(run: PreparedRun, record: RunRecord) -> RunRecord:
+    if not any(it.transactions for result in record.results for it in result.anomalies):
+        return record
+    from harness.runs.play_scripts import with_played_scripts  # Most runs start sooner without it.
+
+    return record.extras.attempt(
+        "trial of the scripts", lambda: with_played_scripts(run, record), record
+    )
 
 
 def _has_running_loop() -> bool:

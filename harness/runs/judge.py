@@ -16,6 +16,8 @@ from harness.histories.formats import read_history
 from harness.runs.judge_history import judge_history
 from harness.runs.run_checks import Choices, Judged
 
+LONGEST_TIMER_S = 1e8
+
 
 def judge(path: Path, choices: Choices) -> Judged:
     """Reads and checks a stored run or a recorded history.
@@ -70,9 +72,10 @@ def _in_time(path: Path, limits: Limits) -> Iterator[None]:
         yield
         return
     before = signal.signal(signal.SIGALRM, stop)
-    left_s = max(limits.until - time.perf_counter(), 1e-6)
-    others_s, _ = signal.setitimer(signal.ITIMER_REAL, left_s)
+    left_s = min(max(limits.until - time.perf_counter(), 1e-6), LONGEST_TIMER_S)
+    others_s, _ = signal.getitimer(signal.ITIMER_REAL)
     try:
+        signal.setitimer(signal.ITIMER_REAL, left_s)
         yield
     finally:
         signal.signal(signal.SIGALRM, before)

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, get_type_hints
 
 from harness.core.errors import UsageError, unknown
+from harness.core.isolation import OTHER_NAMES
 from harness.core.plan import Option, RunSpec
 from harness.core.units import parse_time
 from harness.runs import plugins
@@ -82,6 +83,8 @@ def parse(field: Field[Any], value: Any) -> Any:
     option, kind = option_of(field), TYPES[field.name]
     if field.name == "nodes" and not _is_number(value):
         return _node_names(value)
+    if field.name == "promise":
+        return _text(OTHER_NAMES.get(str(value), value), option)
     if kind is bool:
         return _flag(value)
     if kind is int or (kind is float and option.least is not None):

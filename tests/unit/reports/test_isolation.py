@@ -84,7 +84,7 @@ def test_the_script_is_in_the_folder_and_named(tmp_path: Path) -> None:
 def test_a_recorded_history_prints_only_a_short_script() -> None:
     short = "\n".join(final.lines(build(replace(SKEW, plan=None))))
     assert "In the file, T1 is event 1, T2 is event 2" in short and "COMMIT;" in short
-    many = made.anomaly("G0", [[("append", 1, it)] for it in range(10)])
+    many = made.anomaly("G0", [*([("append", it, 1)] for it in range(9)), [("r", 0, (1, 1))]])
     long = "\n".join(final.lines(build(replace(made.run(many), plan=None))))
     assert "--html FILE" in long and "COMMIT;" not in long and "2 more transactions" in long
 
