@@ -11,7 +11,7 @@ from random import Random
 from harness.core.clock import here
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import SILENT, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
@@ -54,13 +54,17 @@ class KillFault(ServerFault):
 
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that the killed servers are still down."""
-        back = [node for node in self.down if await state_of(context, node) != "gone"]
-        figures = {"pids": freeze({node: self.before[node].pid for node in self.down})}
         processes = context.cluster.processes
-        if back and isinstance(processes, Supervised) and not processes.keeps_down:
+        now = {node: await processes.state(node) for node in self.down}
+        back = [node for node in self.down if now[node].state != "gone"]
+        figures = {"pids": freeze({node: self.before[node].pid for node in self.down})}
+        restarts = isinstance(processes, Supervised) and not processes.keeps_down
+        if back and restarts:
             return Proof(True, f"{' '.join(back)} ended, and restarted automatically", figures)
         if back:
             return Proof(False, f"{' '.join(back)} restarted before the fault ended", figures)
+        unstarted = tuple(it for it in self.down if now[it].starts == self.before[it].starts)
+        figures[SILENT] = () if restarts else unstarted
         return Proof(True, f"{' '.join(self.down)} stayed down", figures)
 
     async def end(self, context: FaultContext) -> Proof:

@@ -11,7 +11,7 @@ from functools import partial
 
 from harness.core.clock import here
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import FaultSpec, Proof
+from harness.core.faults import SILENT, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
@@ -57,14 +57,15 @@ class PauseFault(ServerFault):
 
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that each server is still paused, or was killed meanwhile."""
-        awake = []
+        awake, paused = list[str](), list[str]()
         for node, pid in self.stopped.items():
             state = await context.cluster.processes.state(node)
-            if state.pid == pid and state.state != "stopped":
-                awake.append(node)
+            if state.pid == pid:
+                (paused if state.state == "stopped" else awake).append(node)
         figures = {"pids": freeze(self.stopped)}
         if awake:
             return Proof(False, f"{' '.join(awake)} resumed before the fault ended", figures)
+        figures[SILENT] = tuple(paused)
         return Proof(True, f"paused: {' '.join(self.stopped)}", figures)
 
     async def end(self, context: FaultContext) -> Proof:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
-from harness.core.verdict import Verdict
+from harness.core.verdict import IDLE, Verdict
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
 from harness.reports.model import Report, fault_summary, report_path
@@ -156,16 +156,17 @@ def _checks(report: Report) -> list[str]:
     Each check that failed or is undecided has a sentence. The checks that passed are only listed.
     """
     out: list[str] = []
-    passed = []
+    passed, idle = list[str](), list[str]()
     for result in report.record.results:
         if result.verdict is Verdict.VALID:
-            passed.append(result.checker)
+            (idle if result.word == IDLE else passed).append(result.checker)
         elif result is not report.failed_check:
             found = main_sentence(result)
             words = f"{outcome_style(result.verdict.value)[0]} {result.checker}: {found}"
             shown = found in report.headline or found[1:] in report.level_line
             out += [] if shown else _wrapped(shorten(words))
-    return out + (_wrapped(f"✓ {', '.join(passed)}") if passed else [])
+    out += _wrapped(f"✓ {', '.join(passed)}") if passed else []
+    return out + (_wrapped(f"– nothing to judge: {', '.join(idle)}") if idle else [])
 
 
 def _logs(report: Report) -> list[str]:

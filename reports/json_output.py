@@ -61,9 +61,10 @@ def json_line(record: RunRecord) -> str:
 
 
 def context_data(record: RunRecord) -> dict[str, object]:
-    """The keys ``settings``, ``settings_error`` and ``explanation``. Each can be null."""
+    """The keys ``settings``, ``settings_error`` and ``explanation`` (or null), and ``remarks``."""
     settings = record.settings
     return {
+        "remarks": record.ending.remarks,
         "settings": dict(settings.values) if settings and settings.values else None,
         "settings_error": settings.error if settings and settings.error else None,
         "explanation": record.explanation and explanation_data(record.explanation),

@@ -10,7 +10,7 @@ import textwrap
 import xml.etree.ElementTree as ET
 
 from harness.core.outcome import RunOutcome
-from harness.core.verdict import CheckResult, Verdict
+from harness.core.verdict import IDLE, CheckResult, Verdict
 from harness.reports.final import lines
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, run_name
@@ -47,6 +47,8 @@ def render(report: Report) -> str:
             _problem(case, "error", result.verdict.value, result.reason, report)
         elif report.outcome not in CONCLUSIVE:
             ET.SubElement(case, "skipped", message=clean(record.ending.sentence))
+        elif result.word == IDLE:
+            ET.SubElement(case, "skipped", message=clean(result.reason))
     if not record.results:
         case = add_case(suite, classname, "checks", 0.0)
         ET.SubElement(case, "skipped", message=clean("not run: " + record.ending.sentence))

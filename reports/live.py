@@ -128,7 +128,7 @@ def _figures(progress: Progress) -> list[Text]:
     faults = [_fault(fault, progress) for fault in _recent(progress)]
     checks = []
     for result in sorted(progress.results, key=lambda item: item.verdict, reverse=True)[:4]:
-        mark = outcome_style(result.verdict.value)[0]
+        mark = outcome_style(result.word)[0]
         words = shorten(f"{mark} {result.checker}", 44)
         checks.append(Text(words))
     return [first, second, third, *live_check, *faults, *checks]

@@ -16,7 +16,7 @@ from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
-from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
+from harness.core.verdict import OBJECT_PROMISES, Anomaly, CheckResult, Verdict, gravest
 from harness.reports.commands import Command, commands_for
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.isolation import Isolation, Proof, isolation_of
@@ -34,7 +34,7 @@ from harness.reports.words import (
 PROMISES = {
     **{
         name: f"{words[:1].upper()}{words[1:]}."
-        for name, words in (*LEVELS.items(), *ISOLATION_LEVELS.items())
+        for name, words in (*OBJECT_PROMISES.items(), *ISOLATION_LEVELS.items())
     },
     "answered-alone": "A node serves no operation while it has no path to a majority.",
     "append": "A list has every acknowledged element once, and all clients see the same order.",
@@ -48,13 +48,14 @@ PROMISES = {
     "echo": "Every answer is equal to its request.",
     "leader-completeness": "A committed entry never changes, and every later leader has it.",
     "lease": "Each holder of a lock gets a higher token than the last.",
-    "liveness": "The cluster serves again after all faults are undone.",
+    "liveness": "Reads and writes that worked before the faults work again after them.",
     "lock": "A lock has one holder at a time, and each holder gets a higher token than the last.",
     "log-matching": "If two logs have the same entry at an index, all entries before it are equal.",
     "majority-commit": "A write is on disk at a majority of the nodes before it is acknowledged.",
     "monotonic-state": "The term, vote, commit index and state of a node never go back.",
     "one-leader": "A term has at most one leader.",
     "order-hints": "The revisions in the answers agree with the order of the operations.",
+    "outages": "Without a fault, reads and writes never stop for longer than the limit.",
     "pre-vote": "A node starts an election only after a successful pre-vote.",
     "queue": "Dequeues return each acknowledged element once, and nothing that was not enqueued.",
     "set": "A read returns all elements acknowledged before it, and nothing that was not added.",
@@ -366,4 +367,5 @@ def _notes(
             more = "This run does not show whether the system is correct."
             notes = [f"{clean(it)}." for it in reasons if it not in sentence]
             notes += [more] if plan else []
-    return tuple(notes)
+    remarks = map(clean, record.ending.remarks)
+    return (*(it for it in remarks if it not in " ".join(found_causes)), *notes)

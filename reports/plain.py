@@ -82,7 +82,7 @@ def lines_of(event: RunEvent, progress: Progress) -> list[str]:
         case FaultChanged(at_ns, record):
             words = fault_line(record)
         case Checked(at_ns, result):
-            mark = outcome_style(result.verdict.value)[0]
+            mark = outcome_style(result.word)[0]
             words = f"{mark} {result.checker}: {result.reason}"
         case ViolationNoticed(at_ns, noticed):
             words = noticed_words(noticed)

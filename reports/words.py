@@ -15,9 +15,10 @@ from harness.core.outcome import RunOutcome
 from harness.core.plan import Option, Plan, RunSpec
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
-from harness.core.verdict import CheckResult, Verdict
+from harness.core.verdict import IDLE, CheckResult, Verdict
 
 _OUTCOMES = {it.word: (it.mark, it.title, it.tone) for it in RunOutcome}
+_OUTCOMES[IDLE] = ("–", "NOTHING TO JUDGE", "warn")
 
 
 def outcome_style(word: str) -> tuple[str, str, str]:

@@ -34,7 +34,7 @@ GROUPS = {
         *("txn_reads", "txn_pause_ms"),
     ),
     "Verdict": (
-        *("promise", "keep_going", "recovery_timeout_s"),
+        *("promise", "keep_going", "recovery_timeout_s", "max_outage_s"),
         *("min_operations", "min_ok_during", "min_ok_after"),
     ),
 }

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from harness.core.cluster import Cluster
 from harness.core.columns import called_within
-from harness.core.operations import Operation
+from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.values import Value
 
 
@@ -42,6 +43,12 @@ BARE_MAJORITY = "bare_majority"
 """The name of a figure in the proof of a fault's effect: periods in which it only stopped nodes.
 
 Each has its start and end in nanoseconds since the fault began, and these nodes.
+"""
+
+SILENT = "silent"
+"""The name of a figure in the proof of a fault's effect: nodes that cannot have answered a call.
+
+The engine compares it with the history, and does not store it.
 """
 
 NOT_DONE = "not_done"
@@ -161,6 +168,31 @@ def called_during(
     """The operations that were called while one of the faults was in force."""
     spans = [(it.began_ns, it.ended_ns) for it in faults if it.began_ns is not None]
     return called_within(operations, spans)
+
+
+def unless_contradicted(
+    proof: Proof, operations: Sequence[Operation], since_ns: int, cluster: Cluster
+) -> Proof:
+    """The proof of a fault, unless its :data:`SILENT` nodes served calls after ``since_ns``."""
+    figures = dict(proof.figures)
+    silent = {*_names(figures.pop(SILENT, None))}
+    proof = Proof(proof.holds, proof.words, figures)
+    if not silent:
+        return proof
+    served = [it for it in operations if it.start > since_ns and it.outcome is Outcome.OK]
+    if not silent.issuperset(cluster.nodes):
+        served = [it for it in served if it.node in silent]
+        # A driver that finds other nodes may use a shared connection to them unnoticed.
+        if served and any((it.node or "").endswith(OR_PEER) for it in operations):
+            return proof
+    if not served:
+        return proof
+    words = (
+        f"{' '.join(sorted(silent))} should have been silent, but answered {len(served):,} of the "
+        "new calls. The fault hit another program than the one that the client calls, or the "
+        "client uses other nodes without node.seeds() or {nodes:PORT}"
+    )
+    return Proof(False, words, proof.figures)
 
 
 def _names(data: Value) -> tuple[str, ...]:

@@ -93,10 +93,11 @@ LOST_ELEMENT, LOST_WRITE, LOST_ADDITION, LOST_MONEY = _group(
     ("lost addition", "The final value of a counter is lower than its acknowledged additions."),
     ("lost money", "The final balances add up to less than the accounts began with."),
 )
-(MISSING,) = _group(
+MISSING, DIVERGED = _group(
     Severity.DIFFERENT,
     "holds different data on different nodes",
     ("missing at some nodes", "Some final reads return an acknowledged write, others do not."),
+    ("diverged replicas", "Nodes return different values long after the last write."),
 )
 (
     PHANTOM_ELEMENT,
@@ -205,7 +206,7 @@ STALE_READ, COUNTER_GOING_BACK, MISSED_ELEMENT = _group(
 NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     Severity.OTHER,
     "stopped serving",
-    ("no service", "A connected majority acknowledged no write for too long."),
+    ("no service", "A connected majority served no write, or no read, for too long."),
     (
         "no service at a node",
         "A node was running and connected, but served no writes or no reads for too long.",

@@ -9,7 +9,7 @@ from typing import Any
 from harness.core.faults import FaultStep
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS
 from harness.core.operations import Call
-from harness.core.verdict import LEVELS, LINEARIZABLE
+from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +152,7 @@ class RunSpec:
         "--promise",
         "The level that the system is held to, such as sequential or snapshot-isolation. An "
         "unknown name lists all levels. With --isolation, the default is that level.",
-        choices=(*LEVELS, *ISOLATION_LEVELS),
+        choices=(*OBJECT_PROMISES, *ISOLATION_LEVELS),
         placeholder="LEVEL",
     )
     runtime: str = _field(
@@ -228,6 +228,12 @@ class RunSpec:
         30.0,
         "--recovery-timeout",
         "How long the cluster may take to serve again after the last fault, in seconds.",
+    )
+    max_outage_s: float = _named(
+        10.0,
+        "--max-outage",
+        "How long real nodes may serve no reads or no writes without a fault, in seconds. 0 means "
+        "no limit.",
     )
     min_operations: int = _field(
         1, "--min-operations", "With fewer successful operations the run is inconclusive.", least=1

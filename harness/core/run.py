@@ -83,6 +83,7 @@ class Ending:
         needed: the faults without which the violation did not occur. To find them, the run was
             repeated several times, each time without one fault.
         plain_restarts: the needed faults that a plain restart of their servers can replace.
+        remarks: sentences about what need not be a violation, such as a panic in a log.
     """
 
     word: str
@@ -91,6 +92,7 @@ class Ending:
     adequacy: Adequacy = field(default_factory=Adequacy)
     needed: tuple[str, ...] = ()
     plain_restarts: tuple[str, ...] = ()
+    remarks: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, outcome: RunOutcome, words: str, adequacy: Adequacy | None = None) -> Ending:

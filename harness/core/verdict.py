@@ -137,6 +137,18 @@ it. The last four levels are the session guarantees (Terry et al. 1994). Here, e
 guarantee includes ``monotonic-writes``.
 """
 
+EVENTUAL = "eventual"
+OBJECT_PROMISES: Mapping[str, str] = {
+    **LEVELS,
+    EVENTUAL: "after the last write all replicas come to agree, and nothing is lost",
+}
+"""What a system without transactions can promise. ``eventual`` says nothing about orders."""
+
+IDLE = "idle"
+"""A figure that is true if a check had nothing to judge."""
+REMARK = "remark"
+"""A figure with a sentence that the verdict shows, although it is about no violation."""
+
 
 @dataclass(frozen=True, slots=True)
 class Strength:
@@ -177,6 +189,12 @@ class CheckResult:
     figures: Mapping[str, Value] = field(default_factory=dict)
     limit: str | None = None
     strength: Strength | None = None
+
+    @property
+    def word(self) -> str:
+        """The verdict as reports show it: :data:`IDLE` for a pass that rests on nothing."""
+        idle = self.verdict is Verdict.VALID and self.figures.get(IDLE)
+        return IDLE if idle else self.verdict.value
 
 
 def plain_result(result: CheckResult) -> CheckResult:

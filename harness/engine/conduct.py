@@ -14,6 +14,7 @@ from typing import Protocol
 
 from harness.core import findings
 from harness.core.cluster import Cluster, Provision, Runtime
+from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure
 from harness.core.events import Subscriber
 from harness.core.plan import Plan
@@ -28,24 +29,32 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.remote import CanBeLost
+from harness.core.replicas import SETTLED_NS
+from harness.core.service import services
 from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import first_cause, shielded
 from harness.core.transactions import TXN
-from harness.core.verdict import LINEARIZABLE, CheckResult
+from harness.core.units import SECOND
+from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.outages import Outages
 from harness.engine.process_watch import ProcessWatch
 from harness.engine.recovery import WATCH_PERIOD_S, check_alive, recover
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
+from harness.engine.serves_again import ServesAgain
 from harness.engine.settings import ask_settings
+from harness.engine.starvation import Starvation
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
 SAMPLE_PERIOD_S = 0.5
+AGREE_S = 2.0
+"""How long the final reads wait for replicas that differ, if this is no violation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +105,7 @@ class Watch(Protocol):
 class Recording:
     """The results of a run that are not published as events.
 
-    :func:`conduct` sets ``origin_ns``, ``duration_ns``, ``liveness`` and ``crashes``. Its caller
+    :func:`conduct` sets ``origin_ns``, ``duration_ns``, and the results of checks. Its caller
     sets the others.
 
     Attributes:
@@ -106,6 +115,7 @@ class Recording:
         error: the exception that ended the run early.
         interrupted: whether the user ended the run.
         crashes: the result of the check for servers that exit. None if none has exited.
+        outages: the result of the check for outages. None in a simulation.
     """
 
     origin_ns: int | None = None
@@ -114,13 +124,15 @@ class Recording:
     error: BaseException | None = None
     interrupted: bool = False
     crashes: CheckResult | None = None
+    outages: CheckResult | None = None
 
     @property
     def results(self) -> list[CheckResult]:
         """The results of the checks that need the live cluster. The most telling one is first."""
         found = [it for it in (self.crashes, self.liveness) if it is not None]
         kinds = [anomaly.kind for it in found for anomaly in it.anomalies]
-        return found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
+        found = found[::-1] if findings.DOES_NOT_START_AGAIN in kinds else found
+        return [*found, self.outages] if self.outages else found
 
 
 async def conduct(
@@ -175,7 +187,9 @@ async def conduct(
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, journal), name="sampler")]
         exits = Exits(injector, exact=run.simulated)
-        processes = None
+        processes, starvation = None, Starvation()
+        if not run.simulated:
+            observers.append(asyncio.create_task(starvation.watch(journal), name="starvation"))
         if isinstance(cluster.processes, ReportsExits):
             cluster.processes.on_exit(exits.add)
         else:
@@ -190,26 +204,20 @@ async def conduct(
             journal.phase("recovery")
             if processes is not None:
                 await processes.look()
-            limit_s = plan.spec.recovery_timeout_s
+            if not run.simulated:
+                # This takes seconds after a long load, and agents must get their heartbeats.
+                expected = await asyncio.to_thread(services, journal.operations)
+                exit_ns = min((it.at_ns for it in exits.found), default=FOREVER)
+                outages = Outages(plan, [*injector.records.values()], starvation, exit_ns)
+                recording.outages = await asyncio.to_thread(outages.result, expected)
+            limit_s, since_ns = plan.spec.recovery_timeout_s, journal.now()
             recording.liveness = await recover(injector, limit_s, exits.expected())
             # Otherwise a node may still be cut off, and lack data that is not lost.
             if all(record.undone for record in injector.records.values()):
-                journal.phase("final reads")
-                weaker = plan.spec.promise != LINEARIZABLE
-                # Whatever was promised, a stale read of a transaction must not look like a loss.
-                lags = weaker or TXN in run.workload.functions
-                await FinalReads(
-                    cluster,
-                    target,
-                    run.workload,
-                    journal,
-                    plan.nodes,
-                    plan.spec.operation_timeout_s,
-                    exact=run.simulated and isinstance(run.workload, Scripted),
-                    everywhere=weaker or not run.simulated,
-                    lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
-                    reuse=not run.simulated,
-                ).run()
+                await _final_reads(run, cluster, journal)
+                if not run.simulated and recording.liveness.verdict is Verdict.VALID:
+                    again = ServesAgain(injector, run.workload, plan.spec, starvation, since_ns)
+                    recording.liveness = await again.result(recording.liveness, expected)
             if processes is not None:
                 await processes.look()
         finally:
@@ -224,6 +232,29 @@ async def conduct(
             if not isinstance(target, ExternalContainers):
                 await shielded(_stop(cluster))
     return recording
+
+
+async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> None:
+    plan, target = run.plan, run.target
+    journal.phase("final reads")
+    if plan.spec.promise == EVENTUAL:
+        await asyncio.sleep(SETTLED_NS / SECOND)
+    weaker = plan.spec.promise != LINEARIZABLE
+    # Whatever was promised, a stale read of a transaction must not look like a loss.
+    lags = weaker or TXN in run.workload.functions
+    await FinalReads(
+        cluster,
+        target,
+        run.workload,
+        journal,
+        plan.nodes,
+        plan.spec.operation_timeout_s,
+        exact=run.simulated and isinstance(run.workload, Scripted),
+        everywhere=weaker or not run.simulated,
+        lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
+        agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
+        reuse=not run.simulated,
+    ).run()
 
 
 @asynccontextmanager

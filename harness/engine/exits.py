@@ -11,20 +11,19 @@ from dataclasses import dataclass, field
 
 from harness.core import findings
 from harness.core.cluster import Supervised
+from harness.core.last_words import crash_line, is_by_design, lines_since, quoted, telling_line
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
-from harness.engine.last_words import crash_line, is_by_design, lines_since
 
 LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""
 AFTERMATH_NS = 30 * SECOND
 """How long after any fault a server may still give up, for example because its lease expired."""
 QUOTED = 8
-LONGEST_LINE = 300
 SHOWN = 10
 
 CRASH, EXPECTED, UNEXPLAINED = "crash", "expected", "unexplained"
@@ -73,12 +72,13 @@ class Exits:
         journal = self.injector.journal
         lines = lines_since(self.injector.cluster.home(node) / "log.txt", log_offset)
         crash = crash_line(lines)
-        place = len(lines) - 1 if crash is None else crash
-        message = lines[place].strip()[:LONGEST_LINE] if lines else ""
+        place = telling_line(lines)
+        message = quoted(lines[place]) if lines else ""
         first = max(0, min(len(lines) - QUOTED, place - 1))
-        quoted = tuple(it[:LONGEST_LINE] for it in lines[first : first + QUOTED])
-        kind = self._kind(node, message, crashed=crash is not None, restarted=restarted)
-        found = Exit(node, journal.now(), kind, message, quoted)
+        around = tuple(map(quoted, lines[first : first + QUOTED]))
+        said = message if crash is not None else " ".join((message, *lines[-1:]))
+        kind = self._kind(node, said, crashed=crash is not None, restarted=restarted)
+        found = Exit(node, journal.now(), kind, message, around)
         # A server that cannot start may be restarted hundreds of times.
         if not self._is_hit(node) and all((it.node, it.kind) != (node, kind) for it in self.found):
             journal.note(f"{found}.")

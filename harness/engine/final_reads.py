@@ -25,6 +25,7 @@ from harness.core.operations import (
     is_answer,
 )
 from harness.core.protocols import Client, FaultContext, Target, Workload
+from harness.core.replicas import final_differences
 from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.engine.clients import perform
@@ -61,6 +62,7 @@ class FinalReads:
             whether data is lost, or missing at some nodes. Transactions may have too many keys for
             this, so their workload chooses the nodes.
         lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
+        agree_s: for how much of this time reads are also repeated if the nodes differ.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
@@ -77,6 +79,7 @@ class FinalReads:
     exact: bool = False
     everywhere: bool = False
     lag_s: float = 0.0
+    agree_s: float = 0.0
     reuse: bool = False
     silent: set[str] = field(default_factory=set)
     last: str | None = None
@@ -109,13 +112,19 @@ class FinalReads:
                 self.silent.clear()
                 await self._make(left)
         waited_s = 0.0
-        while waited_s < self.lag_s and (old := outdated_reads(self.journal.operations)):
+        while waited_s < self.lag_s and (old := self._to_repeat(waited_s)):
             pause_s = min(max(waited_s, FIRST_PAUSE_S), self.lag_s - waited_s)
             await asyncio.sleep(pause_s)
             waited_s += pause_s
             # The only node that has the data may have been silent. It gets one call in each round.
             self.silent.clear()
             await self._make((call, self._serving()) for call in old)
+
+    def _to_repeat(self, waited_s: float) -> Sequence[Call]:
+        operations = self.journal.operations
+        waits = self.everywhere and waited_s < self.agree_s
+        differing = (it.read.call for it, _ in (final_differences(operations) if waits else ()))
+        return [*dict.fromkeys((*outdated_reads(operations), *differing))]
 
     def _serving(self) -> Sequence[str]:
         return [it for it in self.nodes if it not in self.silent] or self.nodes

@@ -18,7 +18,14 @@ from dataclasses import dataclass, field, replace
 
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
 from harness.core.errors import HarnessError, LoadOver
-from harness.core.faults import TOO_LATE, UNCHECKED, FaultRecord, FaultStep, Proof
+from harness.core.faults import (
+    TOO_LATE,
+    UNCHECKED,
+    FaultRecord,
+    FaultStep,
+    Proof,
+    unless_contradicted,
+)
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
@@ -201,11 +208,14 @@ class Injector:
         try:
             record = await self._begin(fault, context, record)
             if record.began_ns is not None:
+                since_ns = self.journal.now()
                 if hold is None:
                     await self._pause(self._time.duration_s(step.duration_ns))
                 else:
                     record = await hold(record)
-                record = replace(record, bit=await self._prove(fault, context))
+                proof = await self._prove(fault, context)
+                proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
+                record = replace(record, bit=proof)
         finally:
             self._in_force.discard(step.id)
             self._time.disturb()

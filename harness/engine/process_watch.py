@@ -16,9 +16,9 @@ from typing import Any, TypeVar, cast
 
 from harness.core.cluster import Cluster, ProcessState
 from harness.core.errors import HarnessError
+from harness.core.last_words import log_size
 from harness.core.tasks import shielded
 from harness.engine.exits import Exits
-from harness.engine.last_words import log_size
 
 T = TypeVar("T")
 

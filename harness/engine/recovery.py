@@ -7,12 +7,14 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 
 from harness.core import findings
-from harness.core.cluster import Cluster, HasDisks, Supervised, last_lines
+from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.faults import FaultRecord
+from harness.core.last_words import lines_since, quoted, telling_line
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
 
+LIVENESS = "liveness"
 WATCH_PERIOD_S = 0.1
 RESTART_CHECKS = 50
 """How many times the engine checks whether a restarted server has exited again."""
@@ -50,13 +52,13 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
         if supervised and not excuse:
             excuse = await supervised.disturbance()
         if excuse:
-            return CheckResult("liveness", Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
+            return CheckResult(LIVENESS, Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
         return await _no_recovery(injector, limit_s, words)
     waited_ms = round((journal.now() - began_ns) / 1e6)
     return CheckResult(
-        checker="liveness",
+        checker=LIVENESS,
         verdict=Verdict.VALID,
-        reason=f"every node served {waited_ms} ms after the load ended",
+        reason=f"the cluster was ready {waited_ms} ms after the load ended",
         figures={"recovery_ms": waited_ms},
     )
 
@@ -82,7 +84,7 @@ async def _no_recovery(injector: Injector, limit_s: float, words: str) -> CheckR
             break
     anomaly = Anomaly(kind=kind, sentence=sentence, at_ns=injector.journal.now(), steps=steps)
     figures = {"not_undone": tuple(it.id for it in left)}
-    return CheckResult("liveness", Verdict.INVALID, reason, (anomaly,), figures)
+    return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
 
 
 def _unfinished(faults: list[FaultRecord]) -> str:
@@ -125,6 +127,9 @@ async def check_alive(cluster: Cluster, problem: str) -> None:
 
 
 def _last_words(cluster: Cluster, node: str) -> str:
-    """A phrase for error messages that quotes the last line of the node's log."""
-    lines = last_lines(cluster, node, 1)
-    return f"its log ends with “{lines[0]}”" if lines else "its log is empty"
+    """A phrase for error messages that quotes the most telling line of the node's log."""
+    lines = lines_since(cluster.home(node) / "log.txt", 0)
+    if not lines:
+        return "its log is empty"
+    line = lines[telling_line(lines)]
+    return f"its log {'ends with' if line == lines[-1] else 'has'} “{quoted(line)}”"

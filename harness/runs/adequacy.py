@@ -38,6 +38,12 @@ while there is no leader.
 MIN_OK_SHARE = 0.02
 """If a smaller share of the operations succeeds during faults, the run is inconclusive."""
 
+MIN_OK_DURING = 10
+"""With fewer successful operations during all faults together, the run is inconclusive."""
+
+FEW_OK, FEW_OK_SHARE = 30, 0.1
+"""Fewer successful operations during faults suffice only if they are this share of the calls."""
+
 MAX_UNREAD_SHARE = 0.1
 """If the final reads leave out a larger share of the keys, the run is inconclusive."""
 
@@ -57,7 +63,8 @@ def adequacy(record: RunRecord) -> Adequacy:
         ok, failed, unknown: the operations with each outcome.
         faults, proven: all faults, and those that took effect.
         during_faults: operations that began during a fault that took effect.
-        ok_during: operations that began and succeeded during a fault, even if it had no effect.
+        ok_during: operations that began and succeeded during a fault that took effect. If there is
+            no such fault, the others count.
         ok_after: operations that began after the last fault and succeeded.
         final_keys: keys with acknowledged changes that were to be read at the end.
         unread_keys: those of them that no node returned.
@@ -120,9 +127,12 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     # Without a majority many systems cannot serve. Such a fault tests which data the servers have
     # afterwards.
     if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in faults):
+        # A script or a shrunk plan has only the calls that a violation needs.
+        is_whole = record.plan is None or record.plan.follows
+        needed = max(MIN_OK_DURING, min(FEW_OK, FEW_OK_SHARE * during)) if is_whole else 1
         if not ok:
             yield "no operation succeeded while a fault was in force"
-        elif ok < MIN_OK_SHARE * during:
+        elif ok < max(needed, MIN_OK_SHARE * during):
             yield f"only {ok:,} of {during:,} operations succeeded while a fault was in force"
     if figures["ok_after"] < spec.min_ok_after:
         few_words = few(figures["ok_after"])
@@ -273,7 +283,7 @@ def _figures(record: RunRecord) -> dict[str, int]:
     proven = [span for fault, span in spans if fault.took_effect.holds]
     figures["during_faults"] = len(called_within(operations, proven))
     ok = of_form(operations, lambda it: it.outcome is Outcome.OK and it.end is not None)
-    figures["ok_during"] = _number_within(ok, [span for _, span in spans])
+    figures["ok_during"] = _number_within(ok, proven or [span for _, span in spans])
     healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
     figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
     final, unread = transaction_adequacy.final_keys(operations)

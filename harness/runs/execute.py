@@ -18,6 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
+from harness.checker.invariants.checks import unplanned
 from harness.core.alarm import Alarm
 from harness.core.clock import Timekeeper
 from harness.core.errors import HarnessError, UsageError
@@ -244,7 +245,8 @@ def _judge(
     if done.origin_ns is not None:
         evidence = load_evidence(folder.path, record)
         try:
-            run_checks([*map(plugins.checker, checkers)], evidence, Limits(), keep)
+            further = unplanned(folder.meta.checkers, evidence)
+            run_checks([*map(plugins.checker, checkers), *further], evidence, Limits(), keep)
         except KeyboardInterrupt as error:
             done.error, done.interrupted = error, True
         except UsageError as error:  # a check cannot read the operations of its own workload

@@ -7,11 +7,13 @@ from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
+from harness.checker.invariants.checks import unplanned
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
 from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
+from harness.engine.serves_again import in_hindsight
 from harness.runs import plugins
 from harness.runs.prepare import with_plugins
 from harness.runs.run_checks import Choices, Judged, run_timed
@@ -49,9 +51,10 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
         ]
     except UsageError as error:
         raise UsageError(f"{path}: {lacking or error}") from error
+    checkers += unplanned(names, evidence)
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
     # Checks of the live cluster, such as liveness, cannot be repeated.
     judged = {result.checker for result in results} | set(CHECKERS)
-    results += tuple(result for result in record.results if result.checker not in judged)
+    results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)
     record = replace(record, results=results, ending=ending_again(record, results))
     return Judged(path, record, evidence.model, None, check_ms, explain_ms)

@@ -26,7 +26,7 @@ from harness.runs.job import SuiteJob
 from harness.runs.other_machines import MACHINE_OPTIONS, is_remote, remote_runtime
 from harness.runs.permission import confirm, scope
 from harness.runs.prepare import prepare, with_plugins
-from harness.runs.system import system_name
+from harness.runs.system_name import system_name
 from harness.runs.worker_pool import campaign
 from harness.store import load_run
 from harness.store.results import UNDER_WAY, Results, unpack

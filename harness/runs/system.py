@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import ServerSpec
@@ -13,17 +11,14 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.protocols import Containers, HasChoices, Target, TargetOptions
 from harness.core.remote import OnOtherMachines
-from harness.core.sql import dialect_of_url
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.moving_nodes import FollowingClient
 from harness.runs import plugins
+from harness.runs.system_name import DEFAULT_TARGET, system_name
 from harness.runs.transaction_options import model_of
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.command_line import words_of
 from harness.target.adapters.sql_target import SqlTarget
 from harness.target.adapters.user_client import is_sql_client
-
-DEFAULT_TARGET = RunSpec().target
 
 
 def make_target(spec: RunSpec, runtime: object = None) -> Target:
@@ -91,25 +86,6 @@ def target_kind(spec: RunSpec) -> Any:
     if spec.sql:
         return SqlTarget
     return plugins.load("targets", "custom" if spec.client else spec.target)
-
-
-def system_name(spec: RunSpec) -> str:
-    """The name of the system in reports: the target, or a name derived from how it starts."""
-    if spec.sql and spec.target == DEFAULT_TARGET:
-        return dialect_of_url(spec.sql).title
-    if not spec.client or spec.target != DEFAULT_TARGET:
-        return spec.target
-    if spec.compose:
-        return Path(spec.compose).resolve().parent.name
-    if spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
-        return Path(spec.kubernetes or spec.pid_file).stem
-    if spec.kubernetes or spec.unit:
-        return Path(spec.kubernetes).name or spec.unit.removesuffix(".service")
-    if spec.server:
-        program, *others = words_of(spec.server)
-        # A script's name says more than that of its interpreter.
-        return Path(next((word for word in others if Path(word).is_file()), program)).stem
-    return re.split(r"[=,]", spec.containers[0])[-1] if spec.containers else "system"
 
 
 def made_choices(spec: RunSpec, offered: Mapping[str, tuple[str, ...]]) -> Mapping[str, str]:

@@ -19,8 +19,10 @@ from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
+from harness.core.replicas import SETTLED_NS, copies, difference_words, differences
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
+    LEVELS,
     LINEARIZABLE,
     UNEXPLAINED_EXITS,
     CheckResult,
@@ -30,6 +32,7 @@ from harness.core.verdict import (
     worst_exit,
 )
 from harness.runs.adequacy import adequacy, no_read_answered, nothing_compared, nothing_succeeded
+from harness.runs.remarks import remarks
 
 if TYPE_CHECKING:
     from harness.core.campaign import RunSummary, Suite
@@ -48,6 +51,12 @@ def ending(
     contradiction between the live check and the final check; a fault that could not be undone; too
     few faults or operations; an undecided check. If none applies, the run passed.
     """
+    return replace(_outcome(record, results, trouble), remarks=remarks(record, results))
+
+
+def _outcome(
+    record: RunRecord, results: Sequence[CheckResult], trouble: BaseException | None
+) -> Ending:
     found = adequacy(record)
     name = record.plan.spec.target if record.plan else "The system"
     bad = [result for result in results if result.verdict is Verdict.INVALID]
@@ -121,12 +130,12 @@ def _in_force(fault: FaultRecord) -> bool:
 def _tested(name: str, found: Adequacy) -> str:
     figures = found.figures
     during = "without any fault"
-    faults = counted(figures["faults"], "fault")
+    faults = counted(figures["proven"], "fault")
     if figures["ok_during"]:
         during = f"{figures['ok_during']:,} of them answered during {faults}"
     elif figures["faults"]:
         during = f"before and after {faults}, during which none was answered"
-    words = f"{counted(figures['operations'], 'operation')}, {during}"
+    words = f"{counted(figures['ok'], 'successful operation')}, {during}"
     return f"{name} kept every promise that was checked: {words}."
 
 
@@ -162,7 +171,11 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
     doubt = nothing_compared(samples(history.operations)) if ok else "all of them were refused"
     words = f"{result.reason}, but {doubt}" if doubt else result.reason
-    return Ending.of(RunOutcome.PASSED, _capital(words))
+    passed = Ending.of(RunOutcome.PASSED, _capital(words))
+    is_weak = result.checker in LEVELS and result.checker != LINEARIZABLE
+    if is_weak and (differing := differences(copies(history.operations), SETTLED_NS)):
+        return replace(passed, remarks=(difference_words(differing),))
+    return passed
 
 
 def _capital(words: str) -> str:

@@ -18,7 +18,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND, show_ms
-from harness.core.verdict import Anomaly, CheckResult
+from harness.core.verdict import IDLE, Anomaly, CheckResult
 
 ELECTIONS = 10
 """A healthy majority must answer a write within this many times the longest election timeout.
@@ -75,7 +75,7 @@ class AvailabilityCheck:
                     if len(called) >= LEAST_CALLS:
                         found.append(_no_service(window, since, until, called))
         scope = f"{counted(checked, 'period')} of at least {show_ms(bound)} with a healthy majority"
-        figures = {"windows": checked, "longest_ms": longest // MILLISECOND}
+        figures = {"windows": checked, "longest_ms": longest // MILLISECOND, IDLE: not checked}
         return result_of(self.name, iter(found), scope, None, figures)
 
 

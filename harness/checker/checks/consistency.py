@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.checker.checks.linearizability import When, check, explaining, lost_or_wrong
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
-from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, plain_result
+from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, plain_result
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +33,10 @@ class LinearizabilityCheck:
         Raises:
             UsageError: the model is unknown or does not have one of the operations.
         """
+        if self.name == EVENTUAL:
+            from harness.checker.checks.eventual import EventualCheck  # It loads most checks.
+
+            return EventualCheck().check(evidence, limits)
         if evidence.model is None:
             return CheckResult(self.name, Verdict.UNKNOWN, "no model was named")
         if not evidence.history.operations:

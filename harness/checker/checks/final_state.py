@@ -94,10 +94,6 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         if other.limit is not None:
             words = f"it was not decided whether data is lost (limit: {other.limit})"
             return replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=other.limit)
-    differing = (it for other in results for it in other.anomalies if it.kind == findings.MISSING)
-    if result.strength is not None and evidence.nodes and (found := next(differing, None)):
-        words = f"{result.strength.sentence} In the final reads, the nodes differ. {found.sentence}"
-        return replace(result, strength=replace(result.strength, sentence=words))
     return result
 
 

@@ -12,6 +12,7 @@ from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.echoes import EchoCheck
+from harness.checker.checks.eventual import EventualCheck
 from harness.checker.checks.isolation import IsolationCheck, level_of_transactions
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.queues import QueueCheck
@@ -25,7 +26,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.isolation import ISOLATION_LEVELS, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.verdict import LEVELS, LINEARIZABLE, CheckResult
+from harness.core.verdict import EVENTUAL, LEVELS, LINEARIZABLE, OBJECT_PROMISES, CheckResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +51,7 @@ class FinalReadsOnly:
 _ALL: tuple[Checker, ...] = (
     *map(LinearizabilityCheck, LEVELS),
     *map(IsolationCheck, ISOLATION_LEVELS),
+    EventualCheck(),
     SetCheck(),
     CounterCheck(),
     AppendCheck(),
@@ -74,6 +76,9 @@ TRACED = frozenset(checker.name for checker in INVARIANTS)
 CHECKERS: Mapping[str, Checker] = {checker.name: checker for checker in _ALL}
 """All checks by name. A workload names the checks for its histories."""
 
+_GROWING = (SetCheck.name, CounterCheck.name)
+"""The checks that :class:`EventualCheck` applies to the last reads."""
+
 
 def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
     """Adapts the checks of a workload to the consistency level that a run promises.
@@ -84,8 +89,8 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
     Raises:
         UsageError: the level is unknown, or one of the checks works only for linearizability.
     """
-    if promise not in LEVELS and promise not in ISOLATION_LEVELS:
-        raise unknown("promise", promise, (*LEVELS, *ISOLATION_LEVELS))
+    if promise not in OBJECT_PROMISES and promise not in ISOLATION_LEVELS:
+        raise unknown("promise", promise, (*OBJECT_PROMISES, *ISOLATION_LEVELS))
     names = tuple(names)
     if any(name in ISOLATION_LEVELS for name in names):
         level = level_of_transactions(promise)
@@ -96,7 +101,8 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
             f"--promise {promise} is about transactions. Pass --workload list-append, rw-register "
             "or closed-predicate."
         )
-    held = tuple(promise if name in LEVELS else name for name in names)
+    replaced = {*OBJECT_PROMISES, *(_GROWING if promise == EVENTUAL else ())}
+    held = tuple(promise if name in replaced else name for name in names)
     if promise == LINEARIZABLE:
         return held
     held = tuple(name for name in held if name != QuorumCheck.name)
@@ -104,8 +110,9 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
     other = sorted({*held} & CHECKERS.keys() - TRACED - at_any_level)
     if other or promise not in held:
         judged = listed(other) or "other checks"
+        more = "set, counter, " if promise == EVENTUAL else ""
         raise UsageError(
-            f"--promise {promise} works only with --workload register or cas-register, because "
-            f"this workload is checked by {judged}"
+            f"--promise {promise} works only with --workload {more}register or cas-register, "
+            f"because this workload is checked by {judged}"
         )
     return held

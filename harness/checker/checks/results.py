@@ -12,7 +12,7 @@ from harness.core.findings import STALE_READ, finding
 from harness.core.operations import Operation, Outcome
 from harness.core.units import show_ms
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
+from harness.core.verdict import IDLE, Anomaly, CheckResult, Verdict, gravity
 
 SHOWN = 10
 """A result lists at most this many anomalies of each kind. Its figures count all of them."""
@@ -127,7 +127,10 @@ def result_of(
         numbers["stale_by_ns"] = delays[worst.culprit or 0]
     numbers.update({kind.replace(" ", "_"): count for kind, count in sorted(counts.items())})
     numbers["violations"] = counts.total()
-    verdict, reason = Verdict.VALID, f"{scope}: nothing wrong"
+    verdict, reason = (
+        Verdict.VALID,
+        f"{scope}: nothing {'to judge' if figures.get(IDLE) else 'wrong'}",
+    )
     if counts:
         ordered = sorted(counts, key=lambda kind: (gravity(kind), -counts[kind]))
         words = ", ".join(f"{counts[kind]:,} × {finding(kind)}" for kind in ordered)

@@ -17,7 +17,7 @@ from harness.core.operations import CHANGES, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.steps import changed_keys
 from harness.core.transactions import TXN
-from harness.core.verdict import Anomaly, CheckResult
+from harness.core.verdict import IDLE, Anomaly, CheckResult
 
 
 class RevisionCheck:
@@ -42,7 +42,7 @@ class RevisionCheck:
         groups = by_key(possible).values() if number else ()
         found = (it for group in groups for it in _contradictions(group))
         scope = f"{counted(number, 'answer')} with a revision"
-        return result_of(self.name, found, scope, None, {"positions": number})
+        return result_of(self.name, found, scope, None, {"positions": number, IDLE: not number})
 
 
 def _contradictions(operations: Sequence[Operation]) -> Iterator[Anomaly]:

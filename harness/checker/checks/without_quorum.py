@@ -11,7 +11,7 @@ from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.reachability import Isolation, isolations
 from harness.core.units import MILLISECOND, show_ms
-from harness.core.verdict import Anomaly, CheckResult
+from harness.core.verdict import IDLE, Anomaly, CheckResult
 
 MARGIN_NS = 50 * MILLISECOND
 """Operations that start less than this time after the start of a partition are not checked.
@@ -44,9 +44,10 @@ class QuorumCheck:
         in_order = sorted(asked.values(), key=lambda it: (it[0].start, it[0].index))
         found = [_anomaly(it, period) for it, period in in_order if it.outcome is Outcome.OK]
         called = len(asked)
-        isolated = f"{counted(len(periods), 'node')} without a path to a majority"
+        nodes = {it.node for it, _ in in_order}
+        isolated = f"{counted(len(nodes), 'node')} without a path to a majority"
         scope = f"{counted(called, 'operation')} at {isolated}"
-        figures = {"cuts": len(periods), "asked": called}
+        figures = {"cuts": len(periods), "asked": called, IDLE: not called}
         return result_of(self.name, iter(found), scope, None, figures)
 
 

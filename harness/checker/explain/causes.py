@@ -36,6 +36,7 @@ from harness.checker.explain.durability import DAMAGE, crashes_of_all
 from harness.core import causes as ids
 from harness.core import findings
 from harness.core.faults import FaultRecord
+from harness.core.last_words import fatal_line, quoted
 from harness.core.operations import BLIND, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
@@ -59,7 +60,7 @@ RETRY_NS = 100_000_000
 """Clients hardly ever send a request again after a shorter wait for the answer."""
 
 LAST_WORDS = 180
-"""A cause quotes at most this many characters of a server's last log line."""
+"""A cause quotes at most this many characters of a line in a server's log."""
 
 _FOLDERS = re.compile(r"(?<!\S)/(?:[^\s/]+/){3,}")
 """The folders of a long path, which would leave no room for the error."""
@@ -100,7 +101,9 @@ def _diagnosis(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
 
 def _rules(record: RunRecord) -> dict[Callable[[RunRecord, Anomaly], str], str]:
     """The rules, except those that a check of the traces has refuted."""
-    passed = {it.checker for it in record.results if record.traces and it.verdict is Verdict.VALID}
+    passed = {
+        it.checker for it in record.results if record.traces and it.word == Verdict.VALID.value
+    }
     return {rule: it for rule, it in _RULES.items() if _REFUTED_BY.get(rule) not in passed}
 
 
@@ -243,12 +246,23 @@ def _elections_while_cut_off(record: RunRecord, anomaly: Anomaly) -> str:
 
 
 def _exits(record: RunRecord, anomaly: Anomaly) -> str:
-    """Rule: a server exits after each start. Its last log line gives the reason."""
+    """Rule: a server exits after each start. Its log gives the reason."""
     if anomaly.kind != findings.DOES_NOT_START_AGAIN or not anomaly.steps:
         return ""
     reason = _FOLDERS.sub("…/", anomaly.steps[-1])
     reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
     return f"The server on {_node(record, anomaly)} exits on its own; {reason}"
+
+
+def _logged_error(record: RunRecord, anomaly: Anomaly) -> str:
+    """Rule: the system does not serve, and a server has logged a fatal error."""
+    kinds = findings.NO_PROGRESS_AFTER_THE_HEAL, findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE
+    found = []
+    for node, log in record.logs.items() if anomaly.kind in kinds else ():
+        lines = log.splitlines()
+        if (place := fatal_line(lines)) is not None:
+            found.append(f"{node} logged “{quoted(lines[place])}”.")
+    return " ".join(found[:3])
 
 
 def _counter_in_memory(record: RunRecord, anomaly: Anomaly) -> str:
@@ -351,6 +365,7 @@ _RULES = {
     _acknowledged_early: ids.UNREPLICATED,
     _elections_while_cut_off: findings.NO_PRE_VOTE,
     _exits: ids.EXITS,
+    _logged_error: "",
     _counter_in_memory: ids.NOT_ON_DISK,
     _expired_lock: ids.EXPIRED_LOCK,
 }

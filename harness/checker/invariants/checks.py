@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
@@ -20,7 +20,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.traces import Decoder, TraceDamage, merged
 from harness.core.units import show_ms
 from harness.core.values import Value
-from harness.core.verdict import REPEATED, Anomaly, CheckResult, Moment, Verdict
+from harness.core.verdict import IDLE, REMARK, REPEATED, Anomaly, CheckResult, Moment, Verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +64,35 @@ class TraceCheck:
 
 INVARIANTS = tuple(TraceCheck(name) for name in InvariantMonitor(()).invariants)
 """The checks of all invariants."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnplannedTraceCheck:
+    """Checks the traces of a system that did not announce any.
+
+    The file may have another format, or only some events. This leaves the run's verdict as it is.
+    """
+
+    name: str
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+        """Runs the check. A remark says why the traces could not be read."""
+        result, traces = TraceCheck(self.name).check(evidence, limits), _pass(evidence, limits)
+        if result.verdict is not Verdict.UNKNOWN or result.limit:
+            return result
+        remark = f"The traces were not checked: {traces.problem}." if traces.problem else ""
+        figures = {**result.figures, IDLE: True, REMARK: remark}
+        return replace(result, verdict=Verdict.VALID, figures=figures)
+
+
+def unplanned(planned: Collection[str], evidence: Evidence) -> list[UnplannedTraceCheck]:
+    """The checks for traces that none of the ``planned`` checks reads.
+
+    ``pre-vote`` is left out, because Raft does not require pre-votes.
+    """
+    if not evidence.traces or any(it.name in planned for it in INVARIANTS):
+        return []
+    return [UnplannedTraceCheck(it.name) for it in INVARIANTS if it.name != "pre-vote"]
 
 
 @dataclass(frozen=True, slots=True)

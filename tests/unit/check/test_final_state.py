@@ -120,12 +120,6 @@ def test_only_the_reads_after_a_long_pause_are_final(level):
     assert judged(level, [*before, *[None] * 100, *after]).verdict is Verdict.INVALID
 
 
-def test_nodes_that_differ_at_the_end_are_named(level):
-    steps = [change("write", 1, node="n1"), *final(None, None, None)]
-    assert "differ" not in judged(level, steps + final(1, 1, 1), nodes=NODES).strength.sentence
-    assert "(1 at n3)" in judged(level, steps + final(1, 1), nodes=NODES).strength.sentence
-
-
 def test_the_end_of_a_load_proves_no_loss(level):
     load, last = [*[read(1, None)] * 10, change("write", 1)], [read(1, None), read(2, None)]
     assert judged(level, load + last).verdict is Verdict.UNKNOWN

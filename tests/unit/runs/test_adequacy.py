@@ -22,7 +22,8 @@ DURING = operation("write", 1, 110, 120)
 AFTER = operation("write", 2, 300, 310)
 BEFORE = operation("write", 3, 10, 20)
 MANY = tuple(operation("write", value, 10, 20) for value in range(10, 20))
-GOOD = record([*MANY, DURING, AFTER], [fault("F1")])
+ENOUGH = (DURING,) * 10
+GOOD = record([*MANY, *ENOUGH, AFTER], [fault("F1")])
 VALID = CheckResult("linearizable", Verdict.VALID, "fine")
 UNKNOWN = CheckResult("set", Verdict.UNKNOWN, "gave up after 60 s of time")
 BROKEN = CheckResult(
@@ -33,13 +34,13 @@ BROKEN = CheckResult(
 def test_a_run_that_tested_enough_passes() -> None:
     found = adequacy(GOOD)
     assert found.adequate
-    assert found.figures["operations"] == 12
-    assert found.figures["during_faults"] == found.figures["F1.ok"] == 1
+    assert found.figures["operations"] == 21
+    assert found.figures["during_faults"] == found.figures["F1.ok"] == 10
     how = ending(GOOD, (VALID,))
     assert (how.word, how.exit_code) == ("valid", ExitCode.VALID)
     assert how.sentence == (
-        "raft kept every promise that was checked: 12 operations, 1 of them answered during 1 "
-        "fault."
+        "raft kept every promise that was checked: 21 successful operations, 10 of them answered "
+        "during 1 fault."
     )
 
 
@@ -57,6 +58,12 @@ def test_a_run_that_tested_enough_passes() -> None:
             [BEFORE, DURING, AFTER, *(operation("write", 4, 110, 120, FAIL) for _ in range(99))],
             [fault("F1")],
             "only 1 of 100 operations succeeded while a fault was in force",
+        ),
+        ([*MANY, *ENOUGH[1:], AFTER], [fault("F1")], "only 9 of 9"),
+        (
+            [*MANY, *ENOUGH, *[operation("write", 4, 110, 120, FAIL)] * 190, AFTER],
+            [fault("F1")],
+            "only 10 of 200",
         ),
         ([BEFORE, DURING, AFTER], [], "no partition fault was injected"),
         ([DURING, AFTER], [fault("F1", bit=False)], "F1 partition (n1 | n2 n3) had no effect"),
@@ -86,10 +93,10 @@ def test_a_run_that_tested_too_little_is_inconclusive(
 @pytest.mark.parametrize(
     ("limits", "words"),
     [
-        ({"min_operations": 13}, "12 operations succeeded, fewer than 13"),
+        ({"min_operations": 22}, "21 operations succeeded, fewer than 22"),
         (
-            {"min_ok_during": 2},
-            "1 operation succeeded during F1 partition (n1 | n2 n3), fewer than 2",
+            {"min_ok_during": 11},
+            "10 operations succeeded during F1 partition (n1 | n2 n3), fewer than 11",
         ),
         ({"min_ok_after": 2}, "1 operation succeeded after the last fault, fewer than 2"),
     ],
@@ -106,7 +113,7 @@ def test_a_run_must_reach_the_minimum_numbers_of_the_user(
 
 def test_a_run_whose_fault_hit_the_leader_tested_enough() -> None:
     aimed = fault("F1", resolved={"leader": "n2", "nodes": ("n2",)})
-    assert adequacy(record([*MANY, DURING, AFTER], [aimed])).adequate
+    assert adequacy(record([*MANY, *ENOUGH, AFTER], [aimed])).adequate
 
 
 @pytest.mark.parametrize(
@@ -127,19 +134,19 @@ def test_no_operation_must_succeed_while_a_majority_is_killed(
 
 def test_answers_after_the_servers_were_started_again_do_not_count_as_during_a_fault() -> None:
     killed = fault("F1", kind="kill", resolved={"nodes": ("n1", "n2", "n3")})
-    run = record([*MANY, DURING, AFTER], [replace(killed, healing_ns=105)], nemeses=("kill",))
+    run = record([*MANY, *ENOUGH, AFTER], [replace(killed, healing_ns=105)], nemeses=("kill",))
     assert adequacy(run).figures["ok_during"] == adequacy(run).figures["F1.ok"] == 0
     assert ending(run, (VALID,)).sentence.endswith(
-        "12 operations, before and after 1 fault, during which none was answered."
+        "21 successful operations, before and after 1 fault, during which none was answered."
     )
     one = replace(killed, healing_ns=105, resolved={"nodes": ("n1",)})
-    run = record([*MANY, DURING, AFTER], [one], nemeses=("kill",))
+    run = record([*MANY, *ENOUGH, AFTER], [one], nemeses=("kill",))
     assert adequacy(run).reasons == ("no operation succeeded while a fault was in force",)
 
 
 def test_a_run_without_planned_faults_passes() -> None:
     run = record(MANY, [], nemeses=())
-    assert ending(run, (VALID,)).sentence.endswith("10 operations, without any fault.")
+    assert ending(run, (VALID,)).sentence.endswith("10 successful operations, without any fault.")
 
 
 def test_a_run_with_few_successful_writes_is_inconclusive() -> None:
@@ -275,7 +282,7 @@ def test_one_key_that_is_not_found_at_the_end_may_be_lost(error):
 
 
 def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
-    operations = [*MANY, DURING, AFTER]
+    operations = [*MANY, *ENOUGH, AFTER]
     idle, effective = fault("P2", bit=False), fault("P1", 20, 30)
     kill = fault("K1", kind="kill")
     assert adequacy(record(operations, [effective, idle, kill])).adequate

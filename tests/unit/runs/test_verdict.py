@@ -48,7 +48,7 @@ BROKEN = CheckResult("linearizable", Verdict.INVALID, "bad", (Anomaly("stale rea
 RUN = record(
     [
         *(operation("write", value, 10, 20) for value in range(10)),
-        operation("read", 1, 110, 120),
+        *[operation("read", 1, 110, 120)] * 10,
         operation("read", 1, 300, 310),
     ],
     [fault("F1")],

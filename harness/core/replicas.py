@@ -1,0 +1,97 @@
+"""Compares what the replicas returned after the last change of each key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from harness.core.columns import of_form, samples
+from harness.core.operations import Operation, Outcome
+from harness.core.steps import as_steps, changed_keys, only_reads
+from harness.core.transactions import READ, TXN
+from harness.core.units import SECOND, show_ms
+from harness.core.values import Value, show
+
+SETTLED_NS = 10 * SECOND
+"""How long replicas may always take to agree after the last change of a key."""
+SHOWN = 40
+"""A sentence shows at most this number of characters of a value."""
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """The last answer of a replica for a key, ``age_ns`` after the last change of the key.
+
+    If the history names no nodes, each client stands for a replica.
+    """
+
+    key: Value
+    value: Value
+    read: Operation
+    age_ns: int
+
+    def __str__(self) -> str:
+        value = show(self.value)
+        value = value if len(value) <= SHOWN else f"…{value[-SHOWN:]}"
+        return f"{value} at {self.read.node or self.read.who}"
+
+
+def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
+    """The copies of each key. If there are final reads, only these count."""
+    changed: dict[Value, int] = {}
+    reads = []
+    for it in of_form(operations, lambda it: it.outcome is not Outcome.FAIL):
+        if not only_reads(it.call):
+            for key in changed_keys(it.call) or [it.call.key]:
+                changed[key] = max(changed.get(key, 0), it.end or it.start)
+        elif it.outcome is Outcome.OK:
+            reads.append(it)
+    are_sets = any(it.call.f == "add" for it in samples(operations))
+    found: dict[Value, dict[str, Copy]] = {}
+    for read in [it for it in reads if it.final] or reads:
+        for key, value in _answers(read):
+            if key in changed and read.start > changed[key]:
+                if are_sets and isinstance(value, tuple):
+                    value = tuple(sorted(value, key=show))
+                value = None if value in ("", ()) else value
+                copy = Copy(key, value, read, read.start - changed[key])
+                found.setdefault(key, {})[read.node or read.who] = copy
+    return {key: [*it.values()] for key, it in found.items()}
+
+
+def _answers(read: Operation) -> Iterator[tuple[Value, Value]]:
+    if read.call.f == TXN:
+        yield from ((key, value) for f, key, value in as_steps(read.result) if f == READ)
+    else:
+        yield read.call.key, read.result
+
+
+def differences(keys: Mapping[Value, Sequence[Copy]], least_ns: int = 0) -> list[tuple[Copy, Copy]]:
+    """Two different copies of each key that has such, at least ``least_ns`` old. Oldest first."""
+    found = []
+    for some in keys.values():
+        old = sorted((it for it in some if it.age_ns >= least_ns), key=lambda it: -it.age_ns)
+        found += [(it, old[0]) for it in old if it.value != old[0].value][:1]
+    return sorted(found, key=lambda it: -it[0].age_ns)
+
+
+def final_differences(
+    operations: Sequence[Operation], least_ns: int = 0
+) -> list[tuple[Copy, Copy]]:
+    """The :func:`differences` in the final reads of a run. It is fast if there are none."""
+    final = of_form(operations, lambda it: it.final and it.outcome is Outcome.OK)
+    answers = {answer for it in final if only_reads(it.call) for answer in _answers(it)}
+    return differences(copies(operations), least_ns) if len(answers) > len(dict(answers)) else []
+
+
+def difference_words(found: Sequence[tuple[Copy, Copy]], *, timed: bool = True) -> str:
+    """A sentence about the result of :func:`differences`. Empty if there are none."""
+    if not found:
+        return ""
+    one, other = found[0]
+    keys = f" on {len(found):,} keys" if len(found) > 1 else ""
+    key = "the value" if one.key is None else f"key {show(one.key)}"
+    age = f"{show_ms(one.age_ns)} " if timed else ""
+    return (
+        f"The replicas differ{keys}. Even {age}after its last write, {key} was {one} and {other}."
+    )

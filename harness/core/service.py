@@ -1,0 +1,152 @@
+"""What a system served according to a history, and the periods in which it did not."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from harness.core.faults import FaultRecord
+from harness.core.operations import BLIND, CHANGES, MISMATCH, OR_PEER, Call, Operation, Outcome
+from harness.core.steps import only_reads
+from harness.core.transactions import TXN
+from harness.core.units import SECOND, show_ms
+
+READ, WRITE = "read", "write"
+
+WRITING = CHANGES | BLIND | {"acquire", "generate", "open", "transfer", TXN}
+"""The functions that show whether writes work. Others may fail, or change nothing, by design."""
+
+LEAST_CALLS = 3
+"""Fewer calls show neither that a node serves nor that it does not."""
+
+FIRST_CALLS, STEADY_SHARE = 30, 0.9
+"""A node that serves a smaller share of its first calls may have only some of the keys."""
+
+IN_FLIGHT_NS = SECOND // 5
+"""A fault may hit the calls that began this long before it."""
+
+PAUSE_NS = 2 * SECOND
+"""If clients make no call for longer, the system may have served meanwhile."""
+
+
+def kind_of(call: Call) -> str | None:
+    """:data:`READ`, :data:`WRITE`, or None if a failure of the call says nothing about service."""
+    return READ if only_reads(call) else WRITE if call.f in WRITING else None
+
+
+def called_node(operation: Operation) -> str:
+    """The node that the client called, even if another one may have answered."""
+    return (operation.node or "").removesuffix(OR_PEER)
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """A period in which clients made calls of one kind, and none was served.
+
+    Attributes:
+        node: the node that did not serve. None means all nodes.
+        calls: the calls that began in the period.
+        ended: whether such a call was served later.
+    """
+
+    kind: str
+    node: str | None
+    since: int
+    until: int
+    calls: Sequence[Operation]
+    ended: bool
+
+    @property
+    def length_ns(self) -> int:
+        """How long the outage lasted."""
+        return self.until - self.since
+
+    def __str__(self) -> str:
+        what = f"{self.node} served no" if self.node else "no node served a"
+        when = f"from {show_ms(self.since)} into the run"
+        when += "" if self.ended else " until the load ended"
+        return f"{what} {self.kind} for {show_ms(self.length_ns)}, {when}"
+
+
+class Service:
+    """The reads or the writes of a load.
+
+    Attributes:
+        calls: these operations, in the order of their calls.
+    """
+
+    def __init__(self, kind: str, operations: Iterable[Operation]) -> None:
+        self.kind = kind
+        calls = [it for it in operations if not it.final and kind_of(it.call) == kind]
+        # A system that takes no writes can still refuse a compare-and-set because of its value.
+        self._has_plain_writes = any(it.call.f in BLIND for it in calls)
+        telling = (it for it in calls if it.error != MISMATCH or not self._has_plain_writes)
+        self.calls = sorted(telling, key=lambda it: it.start)
+
+    def is_served(self, outcome: Outcome, error: str | None) -> bool:
+        """Whether the end of a call shows that the service works."""
+        return outcome is Outcome.OK or (error == MISMATCH and not self._has_plain_writes)
+
+    def is_telling(self, call: Call) -> bool:
+        """Whether a call of this kind is served whatever value its key has."""
+        return kind_of(call) == self.kind and (call.f in BLIND or not self._has_plain_writes)
+
+    def served(self, calls: Iterable[Operation]) -> list[Operation]:
+        """Those of the calls that were served."""
+        return [it for it in calls if self.is_served(it.outcome, it.error)]
+
+    def at(self, node: str | None) -> Sequence[Operation]:
+        """The calls at a node. None means all nodes."""
+        return [it for it in self.calls if called_node(it) == node] if node else self.calls
+
+    def equals(self, faults: Iterable[FaultRecord]) -> list[str]:
+        """The nodes that served side by side before the first fault.
+
+        Empty if only one node served at a time, because another one may take over its role.
+        """
+        first_ns = min((it.asked_ns for it in faults), default=None)
+        before = [it for it in self.calls if first_ns is None or it.start < first_ns - IN_FLIGHT_NS]
+        nodes = sorted({*map(called_node, before)})
+        if len(nodes) > 1 and len(self.served(before)) == len(before) >= 2 * LEAST_CALLS:
+            return nodes
+        periods = {}
+        for node in nodes:
+            calls = [it for it in before if called_node(it) == node]
+            served = self.served(calls)
+            if len(served) < LEAST_CALLS:
+                continue
+            # Calls that a fault or a later outage has hit must not count against the node.
+            early = [it for it in calls[:FIRST_CALLS] if it.start <= served[-1].start]
+            worked = self.served(early)
+            # Conflicts abort transactions at any node.
+            if worked and (worked[0].call.f == TXN or len(worked) >= STEADY_SHARE * len(early)):
+                periods[node] = worked[0].start, worked[-1].start
+        if len(periods) < 2:
+            return []
+        starts, ends = zip(*periods.values(), strict=True)
+        return [*periods] if max(starts) < min(ends) else []
+
+    def outages(self, node: str | None, timeout_ns: int) -> Iterator[Outage]:
+        """The outages of a node, or of all nodes. Clients wait ``timeout_ns`` for an answer."""
+        calls = self.at(node)
+        answers = sorted(it.end or 0 for it in self.served(calls))
+        row: list[Operation] = []
+        place = waited_ns = 0
+        for call in (*calls, None):
+            after = bisect_right(answers, call.start) if call else -1
+            if call is None or after != place or call.start > waited_ns + PAUSE_NS:
+                if len(row) >= LEAST_CALLS:
+                    ended = place < len(answers)
+                    until = min(waited_ns, answers[place] if ended else self.calls[-1].start)
+                    yield Outage(self.kind, node, row[0].start, until, row, ended)
+                row, place, waited_ns = [], after, 0
+            if call is not None:
+                row.append(call)
+                waited_ns = max(waited_ns, call.end or call.start + timeout_ns)
+
+
+def services(operations: Sequence[Operation]) -> list[Service]:
+    """The writes and the reads of a load, except a kind that never worked."""
+    found = (Service(kind, operations) for kind in (WRITE, READ))
+    return [it for it in found if it.served(it.calls)]

@@ -1,0 +1,133 @@
+"""The check ``outages``: real nodes must not stop serving for long unless a fault explains it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from harness.core import findings
+from harness.core.columns import FOREVER
+from harness.core.faults import FaultRecord
+from harness.core.operations import OR_PEER, Outcome
+from harness.core.plan import Plan
+from harness.core.service import Outage, Service, called_node
+from harness.core.transactions import TXN
+from harness.core.units import MILLISECOND, SECOND
+from harness.core.values import Value
+from harness.core.verdict import IDLE, REMARK, Anomaly, CheckResult, Verdict
+from harness.engine.starvation import Starvation
+
+OUTAGES = "outages"
+NOTABLE_NS = SECOND
+"""The verdict does not mention a shorter outage, unless it exceeds the limit."""
+BY_CHANCE = 1e-6
+"""Conflicts explain a series of aborts if its probability is higher than this."""
+AFTERMATH_NS = 10 * SECOND
+"""An outage that begins this soon after a fault is part of the recovery from it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outages:
+    """Judges the outages of a run.
+
+    Attributes:
+        exit_ns: when a server first exited on its own. The check ``crashes`` judges what follows.
+    """
+
+    plan: Plan
+    faults: Sequence[FaultRecord]
+    starvation: Starvation
+    exit_ns: int = FOREVER
+
+    def result(self, services: Sequence[Service]) -> CheckResult:
+        """The result of the check. It names the longest outage even if this is no violation."""
+        timeout_ns = round(self.plan.spec.operation_timeout_s * SECOND)
+        found = [
+            (outage, service)
+            for service in services
+            for node in (None, *service.equals(self.faults))
+            for outage in service.outages(node, timeout_ns)
+        ]
+        found.sort(key=lambda it: (it[0].node is not None, -it[0].length_ns))
+        longest = next((it for it, _ in found if it.node is None), None)
+        figures: dict[str, Value] = {
+            "longest_ms": longest.length_ns // MILLISECOND if longest else 0
+        }
+        for outage, service in found:
+            limit = self._exceeded(outage, self.starvation)
+            if limit and self._is_certain(outage, service):
+                anomaly = _anomaly(outage, limit)
+                return CheckResult(OUTAGES, Verdict.INVALID, anomaly.sentence, (anomaly,), figures)
+        if not services:
+            return CheckResult(OUTAGES, Verdict.VALID, "no read or write", figures={IDLE: True})
+        if longest is None or longest.length_ns < NOTABLE_NS:
+            words = "the cluster had no outage of a second or more"
+            return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
+        words = f"{longest}{self._circumstances(longest)}"
+        figures[REMARK] = f"The longest outage: {words}."
+        if self._exceeded(longest, Starvation()):
+            figures[IDLE] = True
+            words = f"the run does not show that the system caused this: {words}"
+            return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
+        return CheckResult(OUTAGES, Verdict.VALID, f"within the limits; {words}", figures=figures)
+
+    def _spans(self) -> Iterator[tuple[int, int, FaultRecord]]:
+        """When each fault may have acted. Even one that failed may have done a part of its work."""
+        for it in sorted(self.faults, key=lambda it: it.asked_ns):
+            yield it.asked_ns, it.ended_ns if it.ended_ns and it.healed.holds else FOREVER, it
+
+    def _calm_parts(self, outage: Outage) -> Iterator[tuple[int, int, bool]]:
+        """The parts of an outage without a fault, and whether each one follows a fault."""
+        until, healed = min(outage.until, self.exit_ns), -AFTERMATH_NS
+        for began, ended, _ in (*self._spans(), (FOREVER, FOREVER, None)):
+            since = max(outage.since, healed)
+            if since < min(began, until):
+                yield since, min(began, until), since < healed + AFTERMATH_NS
+            healed = max(healed, ended)
+
+    def _exceeded(self, outage: Outage, starvation: Starvation) -> str:
+        """The option and the value of the limit that an outage exceeds. Empty if there is none."""
+        spec = self.plan.spec
+        for since, until, recovers in self._calm_parts(outage) if spec.max_outage_s else ():
+            limit_s, flag = spec.max_outage_s, "--max-outage"
+            # A fault may give a node another role, so ``liveness`` counts the serving nodes.
+            if recovers and outage.node:
+                continue
+            if recovers and spec.recovery_timeout_s > limit_s:
+                limit_s, flag = spec.recovery_timeout_s, "--recovery-timeout"
+            if until - since - starvation.excused_ns(since, until) > limit_s * SECOND:
+                return f"{flag} allows {limit_s:g} s"
+        return ""
+
+    def _is_certain(self, outage: Outage, service: Service) -> bool:
+        """Whether neither conflicts nor a new leader without clients can explain an outage."""
+        if any(it.call.f == TXN and it.outcome is Outcome.FAIL for it in outage.calls):
+            calls = service.at(outage.node)
+            usual = len(service.served(calls)) / max(1, len(calls) - len(outage.calls))
+            if max(0.0, 1 - usual) ** len(outage.calls) > BY_CHANCE:
+                return False
+        return (
+            outage.node is not None
+            or {*map(called_node, outage.calls)} >= {*self.plan.nodes}
+            or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
+        )
+
+    def _circumstances(self, outage: Outage) -> str:
+        since, until = outage.since, outage.until
+        found = [f"{it.kind} {it.id}" for a, b, it in self._spans() if a < until and since < b][:1]
+        if self.starvation.excused_ns(since, until) >= outage.length_ns / 4:
+            found.append("an overload of this machine")
+        return f". It overlaps {' and '.join(found)}" if found else ""
+
+
+def _anomaly(outage: Outage, limit: str) -> Anomaly:
+    words = str(outage) if outage.node else str(outage).capitalize()
+    sentence = f"{words}. Without a fault in force, {limit}."
+    errors = Counter(it.error or "a late answer" for it in outage.calls).most_common(3)
+    return Anomaly(
+        findings.NO_SERVICE_AT_A_NODE if outage.node else findings.NO_SERVICE,
+        sentence,
+        steps=(sentence, *(f"{count:,} × {error}" for error, count in errors)),
+        at_ns=outage.since,
+    )

@@ -1,0 +1,145 @@
+"""The second part of the check ``liveness``: what worked before the faults must work again.
+
+A cluster can be ready and still take no writes. If the end of the load does not show that reads and
+writes work, further calls try them. They follow the final reads and are not recorded, because
+an earlier write could hide the loss of another one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import cycle
+
+from harness.core import findings
+from harness.core.cluster import Supervised
+from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome
+from harness.core.plan import RunSpec
+from harness.core.protocols import Workload
+from harness.core.run import RunRecord
+from harness.core.service import LEAST_CALLS, Service, services
+from harness.core.units import SECOND, show_ms
+from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.engine.clients import perform
+from harness.engine.injection import Injector
+from harness.engine.journal import Journal
+from harness.engine.recovery import LIVENESS
+from harness.engine.scripts import Scripted
+from harness.engine.starvation import Starvation
+
+FIRST_PROCESS = 2 * FIRST_FINAL
+PAUSE_S = 0.2
+DRAWS = 1000
+"""After this number of other calls in a row, a workload has no more calls of the wanted kind."""
+TRIED = "further_calls"
+"""The figure with the number of calls after the final reads."""
+
+
+@dataclass(slots=True)
+class ServesAgain:
+    """Tries reads and writes. The time limit for the recovery has run since ``since_ns``."""
+
+    injector: Injector
+    workload: Workload
+    spec: RunSpec
+    starvation: Starvation
+    since_ns: int
+    _tried: int = 0
+
+    async def result(self, ready: CheckResult, expected: Sequence[Service]) -> CheckResult:
+        """The result of ``liveness`` for a cluster that is ``ready``."""
+        for service in expected:
+            if problem := await self._problem(service):
+                return await self._failure(problem)
+        return replace(ready, figures={**ready.figures, TRIED: self._tried})
+
+    async def _problem(self, service: Service) -> str:
+        """Waits until as many nodes serve as before. Returns what does not work, if anything."""
+        journal, faults = self.injector.journal, self.injector.records.values()
+        nodes, equals = self.injector.cluster.nodes, service.equals(faults)
+        healed_ns = max((it.ended_ns or 0 for it in faults), default=0)
+        healed_ns = max(healed_ns, service.calls[-1].start - SECOND)
+        last = {node: service.served(service.at(node)[-1:]) for node in nodes}
+        errors = {it: "" for it in nodes if not last[it] or last[it][0].start < healed_ns}
+        until_ns = self.since_ns + self.spec.recovery_timeout_s * SECOND
+        calls, rounds = self._calls(service), 0
+        while len(nodes) - len(errors) < max(1, len(equals)):
+            if rounds >= LEAST_CALLS and journal.now() > until_ns:
+                stuck = [it for it in equals if it in errors] or [*errors]
+                some = len(stuck) < len(nodes)
+                what = f"{', '.join(stuck)} served no" if some else "no node served a"
+                return f"{what} {service.kind} ({stuck[0]}: {errors[stuck[0]]})"
+            asked = dict(zip(errors, calls, strict=False))
+            if not asked:
+                break
+            answers = await asyncio.gather(*(self._ask(*it) for it in asked.items()))
+            for node, done in zip(asked, answers, strict=True):
+                if service.is_served(done.outcome, done.error):
+                    del errors[node]
+                else:
+                    errors[node] = (done.error or "no answer").partition("\n")[0]
+            rounds += 1
+            await asyncio.sleep(PAUSE_S if errors else 0)
+        return ""
+
+    def _calls(self, service: Service) -> Iterator[Call]:
+        """New calls, because a system may refuse a repeated one. A script has only failed ones."""
+        if isinstance(self.workload, Scripted):
+            failed = (it.call for it in service.calls if it.outcome is not Outcome.OK)
+            yield from cycle(filter(service.is_telling, failed))
+            return
+        skipped = 0
+        for thread in cycle(range(self.spec.concurrency)):
+            call = self.workload.next(thread)
+            if call is None or skipped > DRAWS:
+                return
+            if service.is_telling(call):
+                skipped = 0
+                yield call
+            else:
+                skipped += 1
+                self.workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
+
+    async def _ask(self, node: str, call: Call) -> Completion:
+        self._tried += 1
+        process = FIRST_PROCESS + self._tried
+        client = self.injector.target.client(self.injector.cluster, node, process)
+        try:
+            timeout_s = self.spec.operation_timeout_s
+            done = await perform(Journal(), client, process, node, call, timeout_s)
+        finally:
+            await client.close()
+        self.workload.ended(call, done)
+        return done
+
+    async def _failure(self, problem: str) -> CheckResult:
+        now, processes = self.injector.journal.now(), self.injector.cluster.processes
+        words = f"{show_ms(now - self.since_ns)} after the load, {problem}"
+        excuse = await processes.disturbance() if isinstance(processes, Supervised) else None
+        if self.starvation.excused_ns(self.since_ns, now) > now - self.since_ns:
+            excuse = "this machine was overloaded"
+        figures = {TRIED: self._tried}
+        if excuse:
+            return CheckResult(LIVENESS, Verdict.UNKNOWN, f"{words}, but {excuse}", (), figures)
+        sentence = f"No fault was in force, but even {words}. This had worked before."
+        anomaly = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, sentence, at_ns=now)
+        return CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,), figures)
+
+
+def in_hindsight(result: CheckResult, record: RunRecord) -> CheckResult:
+    """Withdraws a stored pass of ``liveness`` if a long outage never ended and was not tried again.
+
+    This is no violation, because the system did not get the whole time for its recovery.
+    """
+    passed = result.checker == LIVENESS and result.verdict is Verdict.VALID
+    if not passed or TRIED in result.figures or not record.plan or record.plan.runtime == "sim":
+        return result
+    spec = record.plan.spec
+    for service in services(record.history.operations):
+        for node in (None, *service.equals(record.faults)):
+            for outage in service.outages(node, round(spec.operation_timeout_s * SECOND)):
+                if not outage.ended and outage.length_ns > spec.max_outage_s * SECOND:
+                    words = f"{outage}. The run did not wait for a recovery, so repeat it"
+                    return replace(result, verdict=Verdict.UNKNOWN, reason=words)
+    return result

@@ -1,0 +1,34 @@
+"""What a verdict mentions although it need not be a violation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from harness.core import findings
+from harness.core.last_words import panics
+from harness.core.replicas import difference_words, final_differences
+from harness.core.run import RunRecord
+from harness.core.units import SECOND
+from harness.core.verdict import REMARK, CheckResult
+
+MOST_PANICS = 10
+
+
+def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...]:
+    """Sentences about the longest outage, replicas that differ, and panics in the logs."""
+    found = [str(it.figures.get(REMARK, "")) for it in results]
+    anomalies = [it for result in results for it in result.anomalies]
+    if all(it.kind not in (findings.DIVERGED, findings.MISSING) for it in anomalies):
+        found.append(difference_words(final_differences(record.history.operations, SECOND)))
+    logged = [*_panics(record)]
+    if len(logged) > MOST_PANICS:
+        logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
+    return tuple(dict.fromkeys(filter(None, (*found, *logged))))
+
+
+def _panics(record: RunRecord) -> Iterator[str]:
+    from harness.store.layout import LOG, NODES  # Checking a file does not need the store.
+
+    for node in record.logs:
+        for line, count in panics(record.folder / NODES / node / LOG).items():
+            yield f"{node} logged “{line}”{f' ({count:,} times)' if count > 1 else ''}."

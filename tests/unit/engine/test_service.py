@@ -1,0 +1,211 @@
+"""Runs the engine as it runs on real nodes, but in virtual time, on stores that stop serving."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from harness.checker.checks.eventual import EventualCheck
+from harness.core import findings
+from harness.core.faults import FaultSpec, FaultStep
+from harness.core.operations import MISMATCH, OR_PEER, Completion, History, Outcome
+from harness.core.plan import Plan, RunSpec
+from harness.core.protocols import Evidence, Limits, WorkloadOptions
+from harness.core.units import SECOND
+from harness.core.verdict import IDLE, REMARK, CheckResult, Verdict
+from harness.engine import PreparedRun, conduct, starvation
+from harness.engine.serves_again import in_hindsight
+from harness.runs import plugins
+from tests import fakes
+from tests.unit.check.make import record
+from tests.unit.engine.parts import ScriptedClient
+
+NODES = ("n1", "n2", "n3")
+REFUSES, ERRS, HANGS = Outcome.FAIL, Outcome.INFO, "hangs"
+
+
+@pytest.fixture(autouse=True)
+def idle_machine(monkeypatch):
+    monkeypatch.setattr(starvation, "_word", lambda *_: "0")
+    # Virtual time does not wait for threads.
+    monkeypatch.setattr(asyncio, "to_thread", lambda act, *given: asyncio.sleep(0, act(*given)))
+
+
+class Cluster(fakes.FakeCluster):
+    def place(self, node):
+        return None
+
+    def home(self, node):
+        return Path("missing")
+
+
+class Store:
+    """``fails(node, writes, seconds)`` says which calls fail, and ``how`` says in which way."""
+
+    def __init__(self, fails=lambda *_: False, how=REFUSES, *, immortal=False, suffix=""):
+        self.fails, self.how, self.immortal, self.suffix = fails, how, immortal, suffix
+        self.data = {}
+
+    def server(self, place):
+        return None
+
+    async def await_ready(self, cluster, timeout_s):
+        pass
+
+    def client(self, cluster, node, process):
+        async def answer(call):
+            await asyncio.sleep(0.01)
+            if cluster.processes.states[node].state != "running" and not self.immortal:
+                return Completion(REFUSES, error="down")
+            if call.f == "cas" and self.data.get(call.key) != call.value[0]:
+                return Completion(REFUSES, error=MISMATCH)
+            while self.fails(node, call.f != "read", asyncio.get_running_loop().time()):
+                if self.how != HANGS:
+                    return Completion(self.how, error="sorry")
+                await asyncio.sleep(0.2)
+            return Completion(Outcome.OK, self.apply(node, call), node=node + self.suffix)
+
+        return ScriptedClient(answer)
+
+    def apply(self, node, call):
+        if call.f == "read":
+            return self.data.get(call.key)
+        self.data[call.key] = call.value[1] if call.f == "cas" else call.value
+        return None
+
+
+def run(store, fault=None, seconds=(4, 6), who="one", **options):
+    spec = replace(RunSpec(nemeses=(), time_limit_s=22, rate=40, concurrency=6), **options)
+    start, end = (it * SECOND for it in seconds)
+    step = FaultStep("F1", start, end - start, FaultSpec(fault, {"who": who, "order": NODES}))
+    plan = Plan(spec, "fake", NODES, (step,) if fault else ())
+
+    @asynccontextmanager
+    async def provision(_):
+        yield Cluster(NODES)
+
+    kind = plugins.load("workloads", spec.workload)
+    workload = kind(random.Random(1), WorkloadOptions(NODES, spec.concurrency))
+    nemeses = {fault: plugins.nemesis(fault)} if fault else {}
+    prepared = PreparedRun(plan, SimpleNamespace(provision=provision), store, workload, nemeses)
+    events: list[object] = []
+    done = fakes.run(conduct(prepared, Path(), "id", (events.append,)))
+    operations = [it.operation for it in events if hasattr(it, "operation")]
+    return SimpleNamespace(
+        liveness=done.liveness,
+        outages=done.outages,
+        operations=sorted(operations, key=lambda it: it.index),
+        faults=[it.record for it in events if hasattr(it, "record")][-1:],
+    )
+
+
+@pytest.mark.parametrize("how", [REFUSES, ERRS, HANGS])
+@pytest.mark.parametrize(
+    ("fails", "words"),
+    [
+        (lambda _, writes, s: writes and s > 6, "no node served a write"),
+        (lambda node, writes, s: writes and s > 6 and node == "n2", "n2 served no write"),
+        (lambda node, writes, s: not writes and s > 6 and node == "n3", "n3 served no read"),
+    ],
+)
+def test_what_worked_before_a_fault_must_work_again(fails, words, how):
+    result = run(Store(fails, how), "kill", time_limit_s=8).liveness
+    assert result.verdict is Verdict.INVALID
+    assert words in result.reason
+
+
+@pytest.mark.parametrize("how", [REFUSES, ERRS, HANGS])
+@pytest.mark.parametrize(
+    "fails",
+    [
+        pytest.param(lambda _, writes, s: writes and 4 < s < 40, id="recovers after the load"),
+        pytest.param(lambda node, _, s: node != ("n1" if s < 5 else "n2"), id="new leader"),
+        pytest.param(lambda node, _, s: node != ("n1" if s < 2 else "n2"), id="early new leader"),
+        pytest.param(lambda node, writes, _: writes and node == "n3", id="never took writes"),
+    ],
+)
+def test_slow_recoveries_and_changing_roles_pass(fails, how):
+    done = run(Store(fails, how), "kill")
+    assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.VALID)
+
+
+def test_a_new_leader_without_clients_is_no_outage():
+    store = Store(lambda node, _, s: node != ("n1" if s < 5 else "n3"), ERRS)
+    done = run(store, concurrency=2)
+    assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.VALID)
+
+
+def outage(_node, _writes, seconds):
+    return 5 < seconds < 19
+
+
+@pytest.mark.parametrize("how", [REFUSES, ERRS, HANGS])
+def test_a_long_outage_without_a_fault_is_a_violation(how):
+    result = run(Store(outage, how)).outages
+    assert [it.kind for it in result.anomalies] == [findings.NO_SERVICE]
+    assert 13_000 < result.figures["longest_ms"] < 14_500
+
+
+def test_the_outage_of_one_node_is_a_violation():
+    result = run(Store(lambda node, _, s: node == "n2" and 5 < s < 19)).outages
+    assert [it.kind for it in result.anomalies] == [findings.NO_SERVICE_AT_A_NODE]
+
+
+def test_a_recovery_during_the_load_has_the_same_limit_as_one_after_it():
+    assert run(Store(outage), "kill", recovery_timeout_s=11).outages.verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize(
+    "options", [{"max_outage_s": 15}, {"max_outage_s": 0}, {"fault": "kill", "seconds": (5, 18)}]
+)
+def test_an_allowed_outage_is_named(options):
+    result = run(Store(outage), **options).outages
+    assert result.verdict is Verdict.VALID
+    assert "for 14 s" in result.figures[REMARK]
+
+
+def test_a_starved_machine_is_not_the_fault_of_the_system(monkeypatch):
+    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    done = run(Store(lambda _, writes, s: writes and s > 5))
+    assert (done.outages.word, done.liveness.verdict) == (IDLE, Verdict.UNKNOWN)
+
+
+@pytest.mark.parametrize(("until_s", "verdict"), [(99, Verdict.UNKNOWN), (20, Verdict.VALID)])
+def test_a_stored_pass_is_withdrawn_if_writes_never_came_back(until_s, verdict):
+    done = run(Store(lambda node, writes, s: writes and node == "n2" and 5 < s < until_s), "kill")
+    stored = CheckResult("liveness", Verdict.VALID, "ready")
+    assert in_hindsight(stored, record(done.operations, done.faults)).verdict is verdict
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+@pytest.mark.parametrize(
+    ("store", "who", "holds"),
+    [
+        ({}, "one", True),
+        ({"immortal": True}, "one", False),
+        ({"immortal": True, "suffix": OR_PEER}, "one", True),
+        ({"immortal": True, "suffix": OR_PEER}, "all", False),
+    ],
+)
+def test_a_fault_that_the_history_contradicts_is_not_proven(fault, store, who, holds):
+    (found,) = run(Store(**store), fault, who=who, time_limit_s=7).faults
+    assert found.began_ns is not None
+    assert found.took_effect.holds is holds
+
+
+@pytest.mark.parametrize(("until_s", "verdict"), [(999, Verdict.INVALID), (30, Verdict.VALID)])
+def test_replicas_get_the_time_of_a_recovery_to_agree(until_s, verdict):
+    class Lagging(Store):
+        def apply(self, node, call):
+            lags = node == "n2" and call.f == "read" and asyncio.get_running_loop().time() < until_s
+            return super().apply(node, replace(call, key="empty") if lags else call)
+
+    done = run(Lagging(), promise="eventual", time_limit_s=3)
+    evidence = Evidence(History(done.operations), NODES)
+    assert EventualCheck().check(evidence, Limits()).verdict is verdict
