@@ -5,7 +5,9 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
+from harness.core.columns import FOREVER
 from harness.core.faults import FaultRecord
 from harness.core.operations import BLIND, CHANGES, MISMATCH, OR_PEER, Call, Operation, Outcome
 from harness.core.steps import only_reads
@@ -18,13 +20,10 @@ WRITING = CHANGES | BLIND | {"acquire", "generate", "open", "transfer", TXN}
 """The functions that show whether writes work. Others may fail, or change nothing, by design."""
 
 LEAST_CALLS = 3
-"""Fewer calls show neither that a node serves nor that it does not."""
+"""Fewer calls do not show that a node has stopped serving."""
 
 FIRST_CALLS, STEADY_SHARE = 30, 0.9
 """A node that serves a smaller share of its first calls may have only some of the keys."""
-
-IN_FLIGHT_NS = SECOND // 5
-"""A fault may hit the calls that began this long before it."""
 
 PAUSE_NS = 2 * SECOND
 """If clients make no call for longer, the system may have served meanwhile."""
@@ -105,27 +104,20 @@ class Service:
 
         Empty if only one node served at a time, because another one may take over its role.
         """
-        first_ns = min((it.asked_ns for it in faults), default=None)
-        before = [it for it in self.calls if first_ns is None or it.start < first_ns - IN_FLIGHT_NS]
-        nodes = sorted({*map(called_node, before)})
-        if len(nodes) > 1 and len(self.served(before)) == len(before) >= 2 * LEAST_CALLS:
-            return nodes
-        periods = {}
-        for node in nodes:
-            calls = [it for it in before if called_node(it) == node]
-            served = self.served(calls)
-            if len(served) < LEAST_CALLS:
-                continue
-            # Calls that a fault or a later outage has hit must not count against the node.
-            early = [it for it in calls[:FIRST_CALLS] if it.start <= served[-1].start]
-            worked = self.served(early)
-            # Conflicts abort transactions at any node.
-            if worked and (worked[0].call.f == TXN or len(worked) >= STEADY_SHARE * len(early)):
-                periods[node] = worked[0].start, worked[-1].start
-        if len(periods) < 2:
-            return []
-        starts, ends = zip(*periods.values(), strict=True)
-        return [*periods] if max(starts) < min(ends) else []
+        first_ns = min((it.asked_ns for it in faults), default=FOREVER)
+        before = [it for it in self.calls if (it.end or it.start) < first_ns]
+        steady: list[Operation] = []
+        for node in {*map(called_node, before)}:
+            early = [it for it in before if called_node(it) == node][:FIRST_CALLS]
+            if served := self.served(early):
+                # An outage may have begun after these, so later failures do not count.
+                sent = max(sum(it.start <= served[-1].start for it in early), min(len(early), 5))
+                # Conflicts abort transactions at any node.
+                if served[0].call.f == TXN or len(served) >= STEADY_SHARE * sent:
+                    steady += served
+        order = [called_node(it) for it in sorted(steady, key=lambda it: it.end or 0)]
+        turns = sum(one != other for one, other in pairwise(order))
+        return sorted({*order}) if turns > max(len({*order}) + 1, len(order) / 4) else []
 
     def outages(self, node: str | None, timeout_ns: int) -> Iterator[Outage]:
         """The outages of a node, or of all nodes. Clients wait ``timeout_ns`` for an answer."""
