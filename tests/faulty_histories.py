@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -36,6 +36,7 @@ _KEYS: Sequence[Any] = (0, 1, "k", "<a b='\x07'>")
 
 def faulty(model: str, rng: Random) -> list[Operation]:
     """The operations of a history that most likely violates a promise. It lasts up to a minute."""
+    make: Callable[[str, Random], Iterator[Operation]]
     make = _transactions if rng.random() < 0.7 else _cycle
     if model not in TRANSACTION_MODELS:
         make = _objects if model in MODELS else _numbers
