@@ -11,6 +11,7 @@ A test can also call ``cluster.run(…)`` itself, or inject its own faults after
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -165,7 +166,25 @@ def harness_options() -> Mapping[str, Any]:
     """The options of ``harness.toml``. Override this fixture to add other options to them."""
     from harness.runs.config import with_file
 
-    return with_file({})
+    return {name: _converted(name, value) for name, value in with_file({}).items()}
+
+
+def _converted(name: str, value: Any) -> Any:
+    """A value of the file with the type of its option: ``"4s"`` becomes ``4.0``."""
+    import click
+
+    from harness.core.errors import UsageError
+    from harness.runs.options import FIELDS, parse
+
+    flag = f"--{name.replace('_', '-')}"
+    try:
+        if flag in FIELDS:
+            return parse(FIELDS[flag], value)
+        if name == "out":
+            return Path(value)
+        return click.INT(value) if name == "test_count" else click.BOOL(value)
+    except (UsageError, click.BadParameter):
+        return value  # A test may override it. Otherwise its run reports the mistake.
 
 
 @pytest.fixture

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import re
+from contextlib import suppress
 from pathlib import Path
 
+from harness.core.errors import FormatError
 from harness.core.machine_clocks import READINGS
 from harness.core.traces import without_messages
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
-from harness.store.load import find_traces
+from harness.store.load import find_traces, load_digest
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
 """A sentence about a fault. A later version of the harness may word it differently."""
@@ -18,22 +20,40 @@ _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
 def digest(folder: Path) -> str:
     """SHA-256, in hex, of history, faults, samples, and the nodes' traces and clock readings.
 
-    In simulation all clocks are simulated, the wall clock too. So two runs of one plan have the
-    same digest, on any machine at any time. A missing file counts as an empty one. Sentences about
-    faults are left out. So are the messages in traces, because earlier versions wrote none.
+    It equals the digest in the run's verdict, unless the files have changed. In simulation all
+    clocks are simulated, the wall clock too. So two runs of one plan have the same digest, on any
+    machine at any time. A missing file counts as an empty one.
 
     Raises:
         OSError: a file cannot be read.
     """
+    # The first release hashed every byte, and its files do not say so.
+    with suppress(FormatError):
+        stored = load_digest(folder)
+        if stored and stored == _hash(folder, every_byte=True):
+            return stored
+    return comparable_digest(folder)
+
+
+def comparable_digest(folder: Path) -> str:
+    """The digest that this version gives a run, whichever version stored it.
+
+    Sentences about faults are left out. So are the messages in traces, because earlier versions
+    wrote none.
+    """
+    return _hash(folder, every_byte=False)
+
+
+def _hash(folder: Path, *, every_byte: bool) -> str:
     files = {name: folder / name for name in (HISTORY, FAULTS, SAMPLES)}
     files |= {f"trace/{node}": path for node, path in find_traces(folder).items()}
     files |= {f"clock/{it.parent.name}": it for it in (folder / NODES).glob(f"*/{READINGS}")}
     whole = hashlib.sha256()
     for name, path in sorted(files.items()):
         content = path.read_bytes() if path.exists() else b""
-        if name == FAULTS:
+        if name == FAULTS and not every_byte:
             content = _SENTENCE.sub(b"", content)
-        elif name.startswith("trace/"):
+        elif name.startswith("trace/") and not every_byte:
             content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.
         whole.update(f"{name} {len(content)}\n".encode())

@@ -132,6 +132,16 @@ def list_run(folder: Path) -> Listed:
     return Listed(folder, ending.word, ending.sentence, ending.adequacy.figures)
 
 
+def load_digest(folder: Path) -> str:
+    """The digest in a run's verdict. Empty if there is none.
+
+    Raises:
+        FormatError: verdict.json is damaged, or of a newer version.
+    """
+    judgement = _read(folder / VERDICT, Judgement)
+    return judgement.digest if judgement else ""
+
+
 def load_ending(folder: Path) -> Ending | None:
     """How a run ended. None if there is no verdict. This is fast, because the history is not read.
 

@@ -71,7 +71,8 @@ def plain(thing: object) -> Any:
         case msgspec.Struct():
             return {name: plain(getattr(thing, name)) for name in thing.__struct_fields__}
         case _ if dataclasses.is_dataclass(thing):
-            return {it.name: plain(getattr(thing, it.name)) for it in dataclasses.fields(thing)}
+            fields = {it.name: getattr(thing, it.name) for it in dataclasses.fields(thing)}
+            return {name: plain(it) for name, it in fields.items() if not callable(it)}
         case _:
             raise TypeError(f"{type(thing).__name__} has no plain form")
 

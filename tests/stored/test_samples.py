@@ -20,7 +20,7 @@ from harness.core.campaign import Combination, RunSummary
 from harness.core.causes import UNREPLICATED
 from harness.core.novelty import Novelty, Tested
 from harness.core.verdict import ExitCode
-from harness.store import load_run
+from harness.store import digest, load_run
 from harness.store.results import Results
 from tests.cli.commands import harness, last_json
 from tests.stored.make import describe
@@ -75,6 +75,17 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
         known = then["checked"][path]["checkers"]
         checked["checkers"] = {name: checked["checkers"][name] for name in known}
     assert list(differences(then, now)) == []
+
+
+def test_the_stored_digest_fits_until_a_file_changes(samples: Path) -> None:
+    folders = [it.parent for it in samples.glob("runs/*/2*/verdict.json")]
+    assert folders
+    for folder in folders:
+        stored = load_run(folder).digest
+        assert digest(folder) == stored
+        with (folder / "history.jsonl").open("a") as file:
+            file.write("\n")
+        assert digest(folder) != stored
 
 
 def test_commands_open_every_run(samples: Path) -> None:

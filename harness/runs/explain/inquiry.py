@@ -26,8 +26,8 @@ from harness.runs.prepare import plan_of, prepare_again
 from harness.runs.shrink import SearchEnded, Signature, first_violation
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
-from harness.store import digest
 from harness.store.codec import to_json
+from harness.store.digest import comparable_digest
 from harness.store.layout import EXPLANATION
 from harness.store.run import replace_file
 
@@ -162,7 +162,7 @@ def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:
         again = run_quietly(replace(run, on_load=on_load), Path(scratch), checkers=())
     if again.interrupted:
         raise KeyboardInterrupt
-    if again.digest != digest(record.folder):
+    if again.digest != comparable_digest(record.folder):
         raise UsageError(
             f"The run does not repeat exactly. `{folder_command('replay', record.folder)}` says "
             "why, and makes a new run that you can explain."
