@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Iterator
+from itertools import count
 
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
@@ -30,6 +32,11 @@ class CasRegister(Keyed):
 
     def change(self, key: Key) -> Call:
         return Call("cas", key.name, (self._seen.get(key.name), key.fresh()))
+
+    def last_writes(self) -> Iterator[Call]:
+        """Endless changes of a key that no thread will use again."""
+        key = self._keys.take()
+        return (self.change(key) for _ in count())
 
     def ended(self, call: Call, completion: Completion) -> None:
         """Remembers the last value that was seen."""

@@ -85,6 +85,12 @@ class Keys:
             if key.name == name:
                 key.left = 0
 
+    def take(self) -> Key:
+        """Returns the key of the first group, which uses a new key from now on."""
+        key = self.use(0)
+        self.retire(key.name)
+        return key
+
     def new_name(self) -> str:
         """A name that no key has had."""
         self._made += 1

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 from collections import deque
+from collections.abc import Iterator
+from itertools import count
 
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
@@ -49,6 +51,11 @@ class Register(Keyed):
         if draw < (reads + 1) / 2 or self._writes_only:
             return Call("write", key.name, key.fresh())
         return Call("cas", key.name, (self._expected(key.name, pick), key.fresh()))
+
+    def last_writes(self) -> Iterator[Call]:
+        """Endless writes of a key that no thread will use again."""
+        key = self._keys.take()
+        return (Call("write", key.name, key.fresh()) for _ in count())
 
     def _expected(self, name: str, pick: float) -> Value:
         """The value that a cas expects. None for a new key.

@@ -10,8 +10,10 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Protocol
 
 from harness.core.cluster import Cluster
@@ -290,12 +292,19 @@ class Worker:
                 task = extra_calls.create_task(self._call(session, node, call))
                 await asyncio.wait([task], timeout=wait_s)
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the thread has started, and its load is not over."""
+        return self._extra_calls is not None
+
     def burst(self, node: str, clients: int, calls: int = 1) -> None:
         """Lets additional clients make some calls each. Does nothing once the thread has ended."""
         for _ in range(clients):
             # These calls overlap, so each needs its own process.
             if self._extra_calls is not None and (call := self.workload.next(self.thread)):
-                self._extra_calls.create_task(self._guest(self._new_process(), node, call, calls))
+                self._extra_calls.create_task(
+                    self._in_a_row(self._new_process(), node, call, calls)
+                )
 
     def _new_process(self) -> int:
         self._processes += 1
@@ -309,7 +318,26 @@ class Worker:
             if session is not self._sessions[node] and session.client is not None:
                 await session.client.close()
 
+    @asynccontextmanager
+    async def guest(self, node: str) -> AsyncIterator[Callable[[Call], Awaitable[Completion]]]:
+        """An additional client at a node, as a function that makes and records one call."""
+        session = _Session(self._new_process())
+        try:
+            yield partial(self._send, session, node)
+        finally:
+            if session.client is not None:
+                await session.client.close()
+
     async def _perform(self, session: _Session, node: str, call: Call) -> None:
+        done = await self._send(session, node, call)
+        if self.route and is_answer(done.outcome, done.error):
+            self.route.answered(call, node)
+        elif self.route and done.outcome is Outcome.FAIL:
+            self.route.refused(call, node, self.journal.now() / 1e9)
+        if done.outcome is Outcome.FAIL:
+            await asyncio.sleep(FAILURE_PAUSE_S)
+
+    async def _send(self, session: _Session, node: str, call: Call) -> Completion:
         if session.client is None:
             session.client = self.target.client(self.cluster, node, session.process)
         client = session.client
@@ -319,17 +347,12 @@ class Worker:
             self.pairs.changed(self.thread, node, call.key)
         elif self.pairs and done.outcome is Outcome.OK and (keys := changed_keys(call)):
             self.pairs.committed(self.thread, node, keys)
-        if self.route and is_answer(done.outcome, done.error):
-            self.route.answered(call, node)
-        elif self.route and done.outcome is Outcome.FAIL:
-            self.route.refused(call, node, self.journal.now() / 1e9)
         if done.outcome is Outcome.INFO:
             await client.close()
             session.client, session.process = None, self._new_process()
-        elif done.outcome is Outcome.FAIL:
-            await asyncio.sleep(FAILURE_PAUSE_S)
+        return done
 
-    async def _guest(self, process: int, node: str, first: Call, calls: int) -> None:
+    async def _in_a_row(self, process: int, node: str, first: Call, calls: int) -> None:
         """Makes calls in a row with one new client, until one of them does not succeed."""
         client = self.target.client(self.cluster, node, process)
         call: Call | None = first

@@ -41,6 +41,7 @@ from harness.engine.exits import Exits
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.last_writes import LastWrites, Overwrites
 from harness.engine.outages import Outages
 from harness.engine.process_watch import ProcessWatch
 from harness.engine.recovery import WATCH_PERIOD_S, check_alive, recover
@@ -362,6 +363,9 @@ async def _load(
                 if not isinstance(workload, Scripted):
                     worker.only_reads = injector.only_reads
                     injector.burst = injector.burst if thread else worker.burst
+                if by_time and not thread and isinstance(workload, Overwrites):
+                    last = LastWrites(worker, workload, injector, group)
+                    injector.on_begun, injector.on_ending = last.begun, last.ending
                 calls = worker.run(
                     spec.time_limit_s, injector.needs_load, stop.is_set, injector.is_avoided
                 )

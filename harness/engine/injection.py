@@ -59,6 +59,7 @@ class Injector:
         records: the record of each fault that has begun or failed, by the fault's id.
         done: whether all faults are over.
         burst: see :attr:`FaultContext.burst`.
+        on_begun, on_ending: called when a fault has begun, and shortly before it is undone.
         started: when the injection of each fault started. It may hit a node much later.
         closed: if this is set, no further fault starts. Active faults end as planned.
     """
@@ -72,6 +73,8 @@ class Injector:
     burst: Callable[..., None] = lambda *_: None
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
+    on_begun: Callable[[FaultRecord], None] = lambda _: None
+    on_ending: Callable[[FaultRecord], None] = lambda _: None
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -209,10 +212,12 @@ class Injector:
             record = await self._begin(fault, context, record)
             if record.began_ns is not None:
                 since_ns = self.journal.now()
+                self.on_begun(record)
                 if hold is None:
                     await self._pause(self._time.duration_s(step.duration_ns))
                 else:
                     record = await hold(record)
+                self.on_ending(record)
                 proof = await self._prove(fault, context)
                 proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
                 record = replace(record, bit=proof)

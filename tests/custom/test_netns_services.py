@@ -24,3 +24,12 @@ def test_the_old_log_of_a_killed_leader_is_found(tmp_path):
     assert fault.hit == (next(it.node for it in answers),)
     assert any(it.node in spared and fault.in_force(it.start) for it in answers)
     assert result.ending.word == "invalid", result.story
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(("bug", "word"), [(True, "invalid"), (False, "valid")])
+def test_writes_that_a_returning_leader_loses_are_found(tmp_path, bug, word):
+    need("netns")
+    options = services.options("registers", bug=bug)
+    result = harness.run(**options, nemesis="partition,kill", time_limit=20, seed=1, out=tmp_path)
+    assert result.ending.word == word, result.story

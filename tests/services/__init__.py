@@ -1,4 +1,4 @@
-"""Three small replicated services. Each is correct, and has one bug if it gets ``--bug``.
+"""Small replicated services. Each is correct, and has one bug if it gets ``--bug``.
 
     harness run --server 'python3 tests/services/job_queue.py {address} {peers:7000} {data} --bug'
         --client tests/services/clients.py:JobQueue --workload job-queue --nodes 3
@@ -17,6 +17,7 @@ HERE = Path(__file__).parent
 SERVICES = {
     "job_queue": ("JobQueue", "job-queue"),
     "store": ("Store", "register"),
+    "registers": ("Store", "register"),
     "ids": ("Ids", "unique-ids"),
 }
 """The name of each service → its client class and its workload."""

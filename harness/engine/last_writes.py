@@ -1,0 +1,120 @@
+"""Writes at the nodes that a fault separates from the majority, in runs on real nodes.
+
+An old leader may wrongly acknowledge writes at the moment of its return. The load rarely shows
+this. Few of its calls meet that moment, and a write that has waited for seconds overlaps other
+writes of its key, which may have overwritten it. So additional clients make the last write of a
+key. If such a write is acknowledged, every later read must return it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Protocol, runtime_checkable
+
+from harness.core.faults import FaultRecord
+from harness.core.operations import Call, is_answer
+from harness.core.reachability import spared_majority
+from harness.core.units import SECOND
+from harness.engine.clients import FAILURE_PAUSE_S, Worker
+from harness.engine.injection import Injector
+
+EVERY_NS = SECOND // 5
+"""The longest time between two writes at a node that is about to return."""
+MOST = 16
+"""How many of these writes may wait at one node, because each needs a connection."""
+RETURN_S = 3.0
+"""How long writes continue after the fault, because TCP may take seconds to send again."""
+ENOUGH = 2
+"""A node has returned when it has answered this number of writes that began after the fault."""
+
+
+@runtime_checkable
+class Overwrites(Protocol):
+    """A workload in which a write can hide the loss of another one."""
+
+    def last_writes(self) -> Iterator[Call]:
+        """Takes a key away from the client threads. Returns any number of writes of this key."""
+
+
+@dataclass(slots=True)
+class _Visit:
+    """The writes at one node for one fault. Only the ``newest`` client tries again."""
+
+    node: str
+    fault: str
+    newest: asyncio.Task[None] | None = None
+    spare: list[Iterator[Call]] = field(default_factory=list)
+    called_ns: int = 0
+    answers: int = 0
+
+
+@dataclass(slots=True)
+class LastWrites:
+    """Starts the additional clients in ``tasks``. They are processes of the thread ``worker``."""
+
+    worker: Worker
+    workload: Overwrites
+    injector: Injector
+    tasks: asyncio.TaskGroup
+
+    def begun(self, fault: FaultRecord) -> None:
+        """Writes once, because a leader may refuse writes as soon as it misses its followers."""
+        for visit in self._visits(fault):
+            self.tasks.create_task(self._write(visit))
+
+    def ending(self, fault: FaultRecord) -> None:
+        """Keeps writing until the nodes have returned."""
+        for visit in self._visits(fault):
+            self.tasks.create_task(self._until_return(visit))
+
+    def _visits(self, fault: FaultRecord) -> list[_Visit]:
+        nodes = self.worker.cluster.nodes
+        spared = spared_majority(fault, nodes)
+        return [_Visit(node, fault.id) for node in nodes if spared and node not in spared]
+
+    def _undone_s(self, visit: _Visit) -> float:
+        """The time since the fault was undone, or 0."""
+        ended_ns = self.injector.records[visit.fault].ended_ns
+        return 0 if ended_ns is None else (self.worker.journal.now() - ended_ns) / SECOND
+
+    def _is_over(self, visit: _Visit) -> bool:
+        forbidden = self.injector.is_avoided(visit.node) or self.injector.only_reads(visit.node)
+        returned = visit.answers >= ENOUGH or self._undone_s(visit) > RETURN_S
+        return forbidden or returned or not self.worker.is_running
+
+    async def _until_return(self, visit: _Visit) -> None:
+        waiting: set[asyncio.Task[None]] = set()
+        while not self._is_over(visit):
+            waiting = {it for it in waiting if not it.done()}
+            if self.worker.journal.now() - visit.called_ns >= EVERY_NS and len(waiting) < MOST:
+                visit.newest = self.tasks.create_task(self._write(visit))
+                waiting.add(visit.newest)
+            await asyncio.sleep(FAILURE_PAUSE_S)
+
+    async def _write(self, visit: _Visit) -> None:
+        """Writes one key until the node answers, or another client has taken over."""
+        calls = self._key(visit.spare)
+        async with self.worker.guest(visit.node) as send:
+            while not self._is_over(visit):
+                visit.called_ns, undone_s = self.worker.journal.now(), self._undone_s(visit)
+                done = await send(next(calls))
+                if is_answer(done.outcome, done.error):
+                    visit.answers += undone_s > 0
+                    return
+                # A follower may refuse all writes, so the pauses grow.
+                await asyncio.sleep(FAILURE_PAUSE_S * max(1, undone_s))
+                if visit.newest is not asyncio.current_task():
+                    visit.spare.append(calls)
+                    return
+
+    def _key(self, spare: list[Iterator[Call]]) -> Iterator[Call]:
+        """The writes of a key at which the threads have no open writes, as far as possible.
+
+        So a key that was just taken from them stays ``spare`` until the next client needs it. The
+        first client takes another key at once, which no thread has used.
+        """
+        if len(spare) < 2:
+            spare.append(self.workload.last_writes())
+        return spare.pop(0) if len(spare) > 1 else self.workload.last_writes()
