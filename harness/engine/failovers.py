@@ -7,12 +7,12 @@ leader accepts writes. So the engine watches the acknowledged writes, and waits 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.core.faults import FaultRecord, FaultStep
-from harness.core.operations import OR_PEER, READS, is_answer
+from harness.core.operations import OR_PEER, READS, Operation, is_answer
 from harness.core.plan import Plan, RunSpec
 from harness.core.reachability import spared_majority
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -68,6 +68,23 @@ def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
         time_limit_s=max(plan.spec.time_limit_s, round(end_ns / SECOND, 1)),
     )
     return replace(plan, spec=spec, schedule=tuple(schedule), adapts=False)
+
+
+def has_failover(fault: FaultRecord, operations: Iterable[Operation], nodes: Sequence[str]) -> bool:
+    """Whether the majority that a fault spared acknowledged a write before the fault ended."""
+    times = _acknowledged(operations, spared_majority(fault, nodes), fault.began_ns or 0)
+    return any(it < (fault.healing_ns or 0) for it in times)
+
+
+def _acknowledged(
+    operations: Iterable[Operation], nodes: Collection[str], since_ns: int
+) -> Iterator[int]:
+    """The times at which the nodes acknowledged writes that began after ``since_ns``."""
+    for it in operations:
+        acknowledged = it.call.f not in READS and is_answer(it.outcome, it.error)
+        there = (it.node or "").removesuffix(OR_PEER) in nodes
+        if acknowledged and there and it.start >= since_ns and it.end is not None:
+            yield it.end
 
 
 @dataclass(slots=True)
@@ -192,11 +209,8 @@ class AdaptiveSchedule:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
         operations, done = self.journal.operations, 0
         while True:
-            for it in operations[done:]:
-                acknowledged = it.call.f not in READS and is_answer(it.outcome, it.error)
-                there = (it.node or "").removesuffix(OR_PEER) in nodes
-                if acknowledged and there and it.start >= since_ns:
-                    return it.end
+            for at_ns in _acknowledged(operations[done:], nodes, since_ns):
+                return at_ns
             done = len(operations)
             if self.journal.now() >= since_ns + self.patience_ns or await self.pause(POLL_S):
                 return None

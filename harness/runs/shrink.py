@@ -74,6 +74,8 @@ class Trials:
         most: the maximum number of runs. 0 means no limit.
         tried: the number of runs so far.
         odd: the number of plans that could not be prepared or that caused an internal error.
+        all_checks: whether the other checks run too, besides that of ``signature``.
+        on_failure: gets each failure and the folder of its run, which is removed afterwards.
     """
 
     signature: Signature
@@ -86,6 +88,8 @@ class Trials:
     interrupted: bool = field(default=False)
     took_s: float = 0.0
     """How long the last run took, in seconds."""
+    all_checks: bool = False
+    on_failure: Callable[[Failure, Path], None] = lambda *_: None
 
     def is_over(self) -> bool:
         """Whether the remaining time is too short for another run."""
@@ -112,11 +116,10 @@ class Trials:
 
     def _once(self, plan: Plan) -> Failure | None:
         self.tried += 1
+        checkers = None if self.all_checks else [self.signature.checker]
         with TemporaryDirectory(dir=self.scratch) as folder:
             try:
-                record = run_quietly(
-                    prepare_again(plan), Path(folder), checkers=[self.signature.checker]
-                )
+                record = run_quietly(prepare_again(plan), Path(folder), checkers=checkers)
             except (UsageError, EnvironmentFailure):
                 self.odd += 1
                 return None
@@ -127,7 +130,11 @@ class Trials:
                 raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
             self.odd += record.ending.exit_code is ExitCode.INTERNAL
             at_ns = self.signature.found_ns(record)
-            return None if at_ns is None else Failure(plan, at_ns, script_of(plan, record.history))
+            if at_ns is None:
+                return None
+            failure = Failure(plan, at_ns, script_of(plan, record.history))
+            self.on_failure(failure, record.folder)
+            return failure
 
 
 def signature_of(record: RunRecord, check: str | None = None) -> Signature:
@@ -199,8 +206,7 @@ def require_failure(first: Failure, attempts: Trials) -> None:
 
 def size(failure: Failure) -> str:
     """The size of a failing plan: ``1 fault, 3 nodes, 2 clients, 5 calls, 0.5 s of load``."""
-    plan = failure.plan
-    script = plan.script or failure.script
+    plan, script = failure.plan, failure.script
     return ", ".join(
         (
             counted(len(plan.schedule), "fault"),

@@ -1,0 +1,102 @@
+"""Tests what the harness does only on real nodes. It is told that simulated nodes are real."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.cli import main, replay, shrink
+from harness.core.operations import Outcome
+from harness.core.plan import Plan
+from harness.core.run import RunRecord
+from harness.engine.conduct import PreparedRun
+from harness.runs import shrink as search
+from harness.runs.execute import run_quietly
+from harness.runs.options import spec_from
+from harness.runs.prepare import prepare, prepare_again
+from harness.runs.smallest import Smallest
+from harness.store import digest, load_run
+
+STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}
+
+
+@pytest.fixture(autouse=True)
+def real(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(PreparedRun, "simulated", False)
+    monkeypatch.chdir(tmp_path)
+
+
+def run(**options: Any) -> RunRecord:
+    usual = {"runtime": "sim", "nodes": 3, "rate": 40, "seed": 2, "nemesis": "partition:leader"}
+    return run_quietly(prepare(spec_from(usual | options)), Path("first"))
+
+
+def changed(monkeypatch: pytest.MonkeyPatch, module: object, **fields: Any) -> None:
+    """Lets the runs that a module makes take another course than the original run."""
+
+    def prepared(plan: Plan) -> PreparedRun:
+        spec = replace(plan.spec, **fields)
+        return prepare_again(replace(plan, spec=spec, checkers=("linearizable",)))
+
+    monkeypatch.setattr(module, "prepare_again", prepared)
+
+
+@pytest.mark.parametrize("workload", ["register", "cas-register"])
+def test_a_returning_leader_gets_writes_that_no_client_overwrites(workload: str) -> None:
+    record = run(workload=workload, nemesis="pause:leader", time_limit=7, rate=100)
+    assert record.ending.word == "valid"
+    (fault,) = record.faults
+    operations = record.history.operations
+    last = {it.call.key: it for it in operations if it.call.f != "read"}
+    read = {it.call.key for it in operations if it.final and it.outcome is Outcome.OK}
+    there = [it for key, it in last.items() if it.node in fault.hit and key in read]
+    for moment_ns in (fault.began_ns, fault.healing_ns):
+        assert moment_ns is not None
+        assert any(0 <= it.start - moment_ns < 10**8 for it in there)
+
+
+@pytest.mark.parametrize("trials_fail", [True, False])
+def test_the_result_of_shrink_has_failed_although_its_plan_passes_now(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], trials_fail: bool
+) -> None:
+    first = run(**STALE)
+    changed(monkeypatch, shrink, bugs=())
+    if not trials_fail:
+        changed(monkeypatch, search, bugs=())
+    monkeypatch.setattr(shrink, "CONFIRMING", 1)
+    assert main(["shrink", str(first.folder), "--runs", "2", "--time", "1h", "--json"]) == 1
+    answer = json.loads(capsys.readouterr().out.splitlines()[-1])
+    result = load_run(Path(answer["run"]))
+    assert (result.ending.word, answer["confirmed"]) == ("invalid", [0, 1])
+    assert result.digest == digest(result.folder)
+    assert (result.digest != first.digest) is trials_fail
+    assert (len(result.history.operations) < len(first.history.operations)) is trials_fail
+    assert digest(first.folder) == first.digest
+
+
+def test_a_run_with_more_calls_is_not_smaller(tmp_path: Path) -> None:
+    record = run(**STALE)
+    large = search.first_failure(record, search.signature_of(record))
+    first = replace(large, script=replace(large.script, calls=large.script.calls[1:]))
+    smallest = Smallest(first, first, Path("original"), tmp_path)
+    smallest.offer(replace(large, plan=replace(large.plan, schedule=())), record.folder)
+    assert (smallest.failure, smallest.folder) == (first, Path("original"))
+
+
+@pytest.mark.parametrize(("election_ms", "code"), [((), 0), ((5000, 6000), 4)])
+def test_a_replay_without_the_failover_is_inconclusive(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    election_ms: tuple[int, ...],
+    code: int,
+) -> None:
+    first = run(**STALE)
+    changed(
+        monkeypatch, replay, bugs=(STALE["bug"],) if code else (), election_timeout_ms=election_ms
+    )
+    assert main(["replay", str(first.folder)]) == code
+    assert ("no failover during P1" in capsys.readouterr().out) is bool(code)
