@@ -12,7 +12,7 @@ from harness.core.protocols import FaultContext
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.nemesis.faults import until
-from harness.nemesis.links import COUNTERS, LinkFault, Links
+from harness.nemesis.links import COUNTERS, LinkFault, Links, if_used
 from harness.nemesis.planner import Draft
 
 MEASURED = 3
@@ -80,10 +80,10 @@ class SlowFault(LinkFault):
             return Proof(False, "no packet was delayed", figures)
         if not pairs:
             words = f"{delayed} packets delayed (round trips not measured: the links are cut)"
-            return Proof(True, words, figures)
+            return await if_used(Proof(True, words, figures), network, self.links)
         before, after = max(pairs.values(), key=lambda pair: pair[1] - pair[0])
         words = f"{delayed} packets delayed, round trip {_ms(before)} → {_ms(after)} ms"
-        return Proof(True, words, figures)
+        return await if_used(Proof(True, words, figures), network, self.links)
 
     async def end(self, context: FaultContext) -> Proof:
         """Removes the delay. Checks that round trips are short again."""
