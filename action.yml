@@ -10,6 +10,11 @@ inputs:
     description: "Outcomes that also fail the job (inadequate,unknown). Default: those in the file."
   artifact:
     description: "The name of the artifact with the summary and the failed runs. Default: harness-runs."
+  packages:
+    description: "Further Python packages that your clients import, as the lines of a requirements file."
+  python-version:
+    description: The version of Python for the harness and your clients.
+    default: "3.11"
 outputs:
   out:
     description: The folder with the summary and the failed runs.
@@ -21,11 +26,27 @@ runs:
   using: composite
   steps:
     - uses: actions/setup-python@v7
+      id: python
       with:
-        python-version: "3.11"
+        python-version: ${{ inputs.python-version }}
+        update-environment: "false"
+    # Later steps of the job keep their Python, and get only the command harness.
     - name: Install the harness
+      id: install
       shell: bash
-      run: pip install --quiet "$GITHUB_ACTION_PATH"
+      env:
+        PYTHON: ${{ steps.python.outputs.python-path }}
+        PACKAGES: ${{ inputs.packages }}
+      run: |
+        bin=$(dirname "$PYTHON")
+        requirements=$(mktemp .harness-XXXXXX)  # Paths in this file are relative to its folder.
+        trap 'rm "$requirements"' EXIT
+        printf '%s\n' "$PACKAGES" >"$requirements"
+        "$bin/pip" install --quiet "${GITHUB_ACTION_PATH}[systems]" --requirement "$requirements"
+        mkdir -p "$RUNNER_TEMP/harness-bin"
+        ln -sf "$bin/harness" "$RUNNER_TEMP/harness-bin"
+        echo "$RUNNER_TEMP/harness-bin" >>"$GITHUB_PATH"
+        echo "bin=$bin" >>"$GITHUB_OUTPUT"
     - name: Read the settings
       id: settings
       shell: bash
@@ -34,7 +55,8 @@ runs:
         BUDGET: ${{ inputs.budget }}
         ARTIFACT: ${{ inputs.artifact }}
         MATRIX: ${{ toJSON(matrix) }}
-      run: python -P -m harness.runs.github_action
+        BIN: ${{ steps.install.outputs.bin }}
+      run: PATH="$BIN:$PATH" python -P -m harness.runs.github_action
 
     # The wheel is built from this action's source, so it always fits the harness.
     - name: Restore the compiled core
@@ -49,7 +71,9 @@ runs:
       env:
         WHEELS: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
         CARGO_TARGET_DIR: ${{ runner.temp }}/harness-cargo
+        BIN: ${{ steps.install.outputs.bin }}
       run: |
+        PATH="$BIN:$PATH"
         without() {
           echo "::notice title=No compiled core::$1 The checks run in Python, which is slower."
           exit 0
@@ -83,7 +107,8 @@ runs:
         BUDGET: ${{ steps.settings.outputs.budget }}
         FAIL_ON: ${{ inputs.fail-on }}
         OUT: ${{ steps.settings.outputs.out }}
-      run: harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
+        BIN: ${{ steps.install.outputs.bin }}
+      run: PATH="$BIN:$PATH" harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
     - name: Save the results
       if: always() && steps.suite.outcome != 'skipped'
       uses: actions/cache/save@v6

@@ -50,7 +50,7 @@ class GitHub:
         for path, text in files.items():
             (top / "work" / path).write_text(text)
         env = environment() | {
-            "PATH": f"{self.programs}:{os.environ['PATH']}",
+            "GITHUB_PATH": str(top / "path"),
             "GITHUB_ACTIONS": "true",
             "GITHUB_ACTION_PATH": str(self.source),
             "GITHUB_JOB": name,
@@ -105,13 +105,18 @@ class Job:
             assert step["shell"] == "bash"
             return self._bash(_fill(step["run"], values), given)
         stand_ins: dict[str, Any] = {
-            "actions/setup-python": lambda python_version: {},
+            "actions/setup-python": self._setup_python,
             "actions/cache/restore": self._restore,
             "actions/cache/save": self._save,
             "actions/upload-artifact": self._upload,
         }
         arguments = {name.replace("-", "_"): it for name, it in given.items()}
         return stand_ins[step["uses"].partition("@")[0]](**arguments) or {}
+
+    def _setup_python(self, python_version: str, update_environment="true") -> dict[str, str]:
+        if update_environment == "true":
+            self.env["PATH"] = f"{self.github.programs}:{self.env['PATH']}"
+        return {"python-path": f"{self.github.programs}/python", "python-version": python_version}
 
     def _bash(self, script: str, env: dict[str, str]) -> dict[str, str]:
         output = Path(self.env["GITHUB_OUTPUT"])

@@ -144,6 +144,16 @@ def test_the_runs_are_no_change_of_the_repository(github: GitHub) -> None:
     assert not subprocess.check_output(["git", "status", "--porcelain"], cwd=job.workspace)
 
 
+def test_drivers_are_installed_and_the_job_keeps_its_python(github: GitHub) -> None:
+    install(github, "pip", 'echo "pip $*"; cat "$5"')
+    job = github.job(EMPTY)
+    path = job.env["PATH"]
+    job.use({"packages": "pymongo>=4\n-r more.txt"})
+    assert f"{ROOT}[systems]" in job.log and "\npymongo>=4\n-r more.txt\n" in job.log
+    added = Path(Path(job.env["GITHUB_PATH"]).read_text().strip())
+    assert (job.env["PATH"], [it.name for it in added.iterdir()]) == (path, ["harness"])
+
+
 def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
     install(github, "pip", "exit 1")
     job = github.job(EMPTY)
