@@ -207,7 +207,10 @@ class CountsTraffic(Protocol):
 
 @runtime_checkable
 class SeesConnections(Protocol):
-    """A :class:`NetworkControl` whose links the servers may bypass, through NAT or a proxy."""
+    """A :class:`NetworkControl` that sees the servers' sockets, and so notices NAT and proxies."""
+
+    async def listening(self, node: str) -> list[tuple[str, int]]:
+        """The addresses and TCP ports on which a node's server listens."""
 
     async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
         """Whether the servers at both ends of one of the links talk to other nodes directly.
@@ -286,6 +289,14 @@ class ProcessControl(Protocol):
 
     async def state(self, node: str) -> ProcessState:
         """The state of the server, read from /proc."""
+
+
+@runtime_checkable
+class ExplainsExits(Protocol):
+    """A :class:`ProcessControl` that can ask a supervisor, such as Kubernetes, about exits."""
+
+    async def why_ended(self, node: str) -> str:
+        """The supervisor's reason for an exit that has just happened. Empty if it gives none."""
 
 
 @runtime_checkable

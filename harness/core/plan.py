@@ -83,7 +83,7 @@ class RunSpec:
     kubernetes: str = _named(
         "",
         "--kubernetes",
-        "A StatefulSet that runs (statefulset/NAME), or a manifest file that the harness starts.",
+        "Pods that run (statefulset/NAME, pods/LABEL=VALUE), or a manifest file to start.",
     )
     namespace: str = _named("", "--namespace", "The Kubernetes namespace. Default: kubectl's.")
     kubectl: str = _named(

@@ -6,11 +6,12 @@ docs/verdicts.md lists which exits are violations.
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.core import findings
-from harness.core.cluster import Supervised
+from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.last_words import crash_line, is_by_design, lines_since, quoted, telling_line
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
@@ -38,6 +39,7 @@ class Exit:
         kind: :data:`CRASH` is a violation. :data:`EXPECTED` has a known, harmless reason.
         message: the line of the log that says most about the reason.
         lines: the lines of the log around ``message``.
+        reason: why the server has ended, according to its supervisor.
     """
 
     node: str
@@ -45,10 +47,17 @@ class Exit:
     kind: str
     message: str
     lines: tuple[str, ...]
+    reason: str = ""
 
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
         said = f"with “{self.message}”" if self.message else "without a message"
+        if self.reason:  # The last line of a server that was killed explains nothing.
+            said = (
+                f"{said} ({self.reason})"
+                if self.kind == CRASH and self.message
+                else f"({self.reason})"
+            )
         return f"{self.node} {did} {show_ms(self.at_ns)} into the run {said}"
 
 
@@ -63,6 +72,7 @@ class Exits:
     injector: Injector
     exact: bool
     found: list[Exit] = field(default_factory=list)
+    _asking: list[asyncio.Task[None]] = field(default_factory=list)
 
     def add(self, node: str, log_offset: int = 0, *, restarted: bool = False) -> None:
         """Records an exit. The server's output begins at ``log_offset`` in the log of its node.
@@ -80,9 +90,25 @@ class Exits:
         kind = self._kind(node, said, crashed=crash is not None, restarted=restarted)
         found = Exit(node, journal.now(), kind, message, around)
         # A server that cannot start may be restarted hundreds of times.
-        if not self._is_hit(node) and all((it.node, it.kind) != (node, kind) for it in self.found):
+        is_first = all((it.node, it.kind) != (node, kind) for it in self.found)
+        is_news = is_first and not self._is_hit(node)
+        processes = self.injector.cluster.processes
+        if is_news and isinstance(processes, ExplainsExits):
+            self._asking.append(asyncio.create_task(self._explain(len(self.found), processes)))
+        elif is_news:
             journal.note(f"{found}.")
         self.found.append(found)
+
+    async def _explain(self, index: int, supervisor: ExplainsExits) -> None:
+        """Runs in the background, because a supervisor reports an exit only seconds later."""
+        found = self.found[index]
+        self.found[index] = replace(found, reason=await supervisor.why_ended(found.node))
+        self.injector.journal.note(f"{self.found[index]}.")
+
+    async def await_reasons(self) -> None:
+        """Waits for the supervisor's reasons for the exits so far."""
+        for task in list(self._asking):
+            await task
 
     def _kind(self, node: str, message: str, *, crashed: bool, restarted: bool) -> str:
         if self._is_hit(node):

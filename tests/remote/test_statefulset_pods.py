@@ -164,7 +164,7 @@ def test_a_restart_by_a_liveness_probe_is_noticed(kubernetes_lab: Lab, tmp_path:
             assert await cluster.processes.disturbance() is None
             await cluster.processes.pause("store-0")
             await reached(
-                lambda: any("store-0, which had crashed or failed a" in it for it in said)
+                lambda: any("store-0 (Container etcd failed liveness" in it for it in said)
             )
             assert "store-0" in await cluster.processes.disturbance()
             await cluster.processes.await_restarts()

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runtime.kubernetes.statefulset import StatefulSetRuntime, statefulset_in
+from harness.runtime.kubernetes.statefulset import StatefulSetRuntime, selector_in, statefulset_in
 from harness.runtime.remote.runtime import RemoteRuntime
 
 
@@ -23,14 +23,16 @@ class KubernetesRuntime:
 
     def use(self, spec: RunSpec) -> None:
         given = spec.kubernetes
-        if statefulset_in(given) is not None:
+        if statefulset_in(given) is not None or selector_in(given):
             self._chosen = StatefulSetRuntime()
         elif Path(given).exists() or given.lower().endswith((".yaml", ".yml", ".json")):
             from harness.runtime.kubernetes.manifest import ManifestRuntime
 
             self._chosen = ManifestRuntime()
         else:
-            raise UsageError(f"--kubernetes takes statefulset/NAME or a manifest file: {given!r}.")
+            raise UsageError(
+                f"--kubernetes takes statefulset/NAME, pods/LABEL=VALUE or a manifest: {given!r}."
+            )
         self._chosen.use(spec)
 
     def missing(self) -> str | None:

@@ -36,6 +36,7 @@ START_S = 180
 
 _TARGET = "quorum-harness.statefulset"
 _CONTAINER = "agent"
+_LIMITS = {"cpu": "1", "memory": "256Mi"}
 _POLL_S, _END_S = 0.3, 45.0
 _PULL_FAILED = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
 
@@ -143,7 +144,15 @@ class AgentPods:
 
     def _create(self, manifest: Object, *options: str) -> None:
         # Without validation, a server before Kubernetes 1.30 ignores appArmorProfile.
-        self.kubectl.create(manifest, "--validate=false", *options)
+        options = ("--validate=false", *options)
+        try:
+            self.kubectl.create(manifest, *options)
+        except KubectlFailure as failure:
+            if failure.reason != "Forbidden":
+                raise
+            # A quota may demand limits. They are not the default, because they can slow the agent.
+            manifest["spec"]["containers"][0]["resources"]["limits"] = _LIMITS
+            self.kubectl.create(manifest, *options)
 
     def _manifest(self, run: str, members: Sequence[Member], number: int = 0) -> Object:
         specs = [it.pod["spec"] for it in members]
@@ -258,7 +267,7 @@ class AgentPods:
         except KubectlFailure as failure:
             raise EnvironmentFailure(
                 f"The agents' Pods may be left: {failure.words.rstrip('.')}. Remove them with "
-                f"harness clean --kubernetes statefulset/{self.target.name}."
+                f"harness clean --kubernetes {self.target.option}."
             ) from None
 
 

@@ -1,4 +1,4 @@
-"""Finds the Pods of a StatefulSet, and the container of the server in each."""
+"""Finds the Pods of a StatefulSet or of an operator, and the container of the server in each."""
 
 from __future__ import annotations
 
@@ -114,6 +114,11 @@ class StatefulSet:
         return str(self.manifest["metadata"]["name"])
 
     @property
+    def option(self) -> str:
+        """The value of ``--kubernetes`` for these Pods."""
+        return f"statefulset/{self.name}"
+
+    @property
     def namespace(self) -> str:
         """The namespace of the StatefulSet, also if the user did not name it."""
         return str(self.manifest["metadata"]["namespace"])
@@ -170,6 +175,43 @@ class StatefulSet:
         if not self.kubectl.may("delete", f"pods/{member.name}"):
             return "you lack the right to delete Pods"
         return None
+
+
+@dataclass(frozen=True, slots=True)
+class LabelledPods(StatefulSet):
+    """Pods that an operator runs without a StatefulSet. Their ``name`` is a label selector."""
+
+    names: tuple[str, ...]
+
+    @classmethod
+    def find(cls, kubectl: Kubectl, name: str, containers: Sequence[str]) -> StatefulSet:
+        # The finished jobs of an operator may have the same labels.
+        pods = kubectl.items("pods", name)
+        pods = [it for it in pods if it["status"].get("phase") not in ("Succeeded", "Failed")]
+        if not pods:
+            raise UsageError(f"No Pod has the labels {name}. Check them, or pass --namespace.")
+        # If one Pod is in its node's network, no Pod gets firewall rules.
+        template = max(pods, key=lambda it: bool(it["spec"].get("hostNetwork")))
+        manifest = {
+            "metadata": template["metadata"] | {"name": name},
+            "spec": {"template": template},
+        }
+        names = tuple(sorted(it["metadata"]["name"] for it in pods))
+        container = _container(template, containers)
+        for pod in pods:
+            _container(pod, [container])
+        return cls(kubectl, manifest, container, names)
+
+    @property
+    def option(self) -> str:
+        return f"pods/{self.name}"
+
+    @property
+    def pod_names(self) -> tuple[str, ...]:
+        return self.names
+
+    def why_keep(self, member: Member) -> str | None:  # noqa: ARG002
+        return "it may not return without a StatefulSet"
 
 
 def _container(template: Object, chosen: Sequence[str]) -> str:

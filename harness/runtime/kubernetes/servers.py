@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager, suppress
 
 from harness.core.cluster import ProcessState, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.runtime.kubernetes import endings
 from harness.runtime.kubernetes.kubectl import KubectlFailure
 from harness.runtime.kubernetes.logs import PodLogs
 from harness.runtime.kubernetes.members import Member, StatefulSet
@@ -22,11 +23,14 @@ LONG_BACK_OFF_S = 40
 """From this delay on, the Pod is deleted if that is safe, because a new Pod starts at once."""
 
 _POLL_S = 0.05
+_STATUS_S = 10.0
+"""How long the API server may take to show that a container has ended."""
 _BACK_OFF = re.compile(r"back-off (?:(\d+)m)?(\d+)s")
 
 
 class Servers(ABC):
-    """Implements :class:`~harness.core.cluster.Supervised`. Subclasses inject the faults.
+    """Implements :class:`~harness.core.cluster.Supervised` and
+    :class:`~harness.core.cluster.ExplainsExits`. Subclasses inject the faults.
 
     Attributes:
         members: node → its Pod, as it was last seen.
@@ -52,6 +56,8 @@ class Servers(ABC):
         """Node → its Pod when it last got a network."""
         self._replaced: dict[str, None] = {}
         self._settled: dict[str, object] = {}
+        self._ended: dict[str, tuple[float, Member]] = {}
+        """Node → when its Pod last showed the end of a container, and that Pod."""
         self._lost = ""
         self._refreshing = asyncio.Lock()
         self._locks = {node: asyncio.Lock() for node in members}
@@ -99,8 +105,9 @@ class Servers(ABC):
             found = await asyncio.to_thread(self.target.members, list(self.members))
             for node, old in list(self.members.items()):
                 new = self.members[node] = found.get(node) or old.vanished()
+                self._note_end(old, new if new.uid == old.uid else old.vanished())
                 if new.uid == old.uid and new.restarts > old.restarts:
-                    self._note_restarts(new, new.restarts - old.restarts)
+                    await self._note_restarts(new, new.restarts - old.restarts)
                 if (old.runs and not new.runs) or new.restarts > old.restarts:
                     await self._logs.fetch(new)
                 placed = self._placed[node]
@@ -110,13 +117,29 @@ class Servers(ABC):
                 if is_new and new.runs and new.address and not self._lost:
                     await self._follow(new)
 
-    def _note_restarts(self, member: Member, count: int) -> None:
+    def _note_end(self, old: Member, new: Member) -> None:
+        if new.deleted or (old.runs and (not new.runs or new.restarts > old.restarts)):
+            # A Pod that has vanished has lost the status with the reason.
+            telling = old if old.deleted and not new.status else new
+            if telling.status or old.runs:
+                self._ended[new.name] = time.monotonic(), telling
+
+    async def why_ended(self, node: str) -> str:
+        asked = time.monotonic()
+        while time.monotonic() < asked + _STATUS_S:
+            seen, member = self._ended.get(node, (0.0, None))
+            if member and seen > asked - 2 * WATCH_S:
+                words = await asyncio.to_thread(endings.why_ended, self.target.kubectl, member)
+                return f"Kubernetes: {words}"
+            await asyncio.sleep(_POLL_S)
+        return ""
+
+    async def _note_restarts(self, member: Member, count: int) -> None:
         node = member.name
-        if count > self._ends[node]:
-            ended = member.status.get("lastState", {}).get("terminated", {})
-            how = f" (exit code {ended['exitCode']})" if ended else ""
-            self.say(f"Kubernetes restarted {node}, which had crashed or failed a probe{how}.")
-        self._ends[node] = max(0, self._ends[node] - count)
+        ours, self._ends[node] = self._ends[node], max(0, self._ends[node] - count)
+        if count > ours:
+            words = await asyncio.to_thread(endings.why_ended, self.target.kubectl, member)
+            self.say(f"Kubernetes restarted {node} ({words}).")
 
     async def _follow(self, member: Member) -> None:
         node = member.name

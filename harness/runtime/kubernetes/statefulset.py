@@ -1,4 +1,4 @@
-"""``--kubernetes statefulset/NAME``: the nodes are Pods that run before and after the run."""
+"""``--kubernetes statefulset/NAME`` or ``pods/LABEL=VALUE``: Pods that outlive the run."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from harness.runtime.controls import why_unavailable
 from harness.runtime.kubernetes.agent_pods import AgentPods
 from harness.runtime.kubernetes.kubectl import Kubectl
 from harness.runtime.kubernetes.logs import PodLogs
-from harness.runtime.kubernetes.members import Member, StatefulSet
+from harness.runtime.kubernetes.members import LabelledPods, Member, StatefulSet
 from harness.runtime.kubernetes.with_agents import AgentServers
 from harness.runtime.kubernetes.without_agents import DeletedServers, PlainCluster
 from harness.runtime.remote.agents import on_all
@@ -39,6 +39,12 @@ def statefulset_in(option: str) -> str | None:
     return name if slash and kind.lower() in _KINDS and not is_file else None
 
 
+def selector_in(option: str) -> str | None:
+    """The label selector in ``pods/LABEL=VALUE``. None if the option is something else."""
+    kind, _, selector = option.partition("/")
+    return selector if kind == "pods" and "=" in selector else None
+
+
 class StatefulSetRuntime(RemoteRuntime):
     """Injects faults through an agent on each Kubernetes node that has one of the Pods."""
 
@@ -47,7 +53,8 @@ class StatefulSetRuntime(RemoteRuntime):
 
     def use(self, spec: RunSpec) -> None:
         super().use(spec)
-        if not _NAME.fullmatch(statefulset_in(spec.kubernetes) or ""):
+        name = statefulset_in(spec.kubernetes) or ""
+        if not selector_in(spec.kubernetes) and not _NAME.fullmatch(name):
             raise UsageError(f"{spec.kubernetes!r} names no StatefulSet. Write statefulset/NAME.")
         if spec.server:
             raise UsageError(f"The servers of {spec.kubernetes} run already. Remove --server.")
@@ -86,6 +93,9 @@ class StatefulSetRuntime(RemoteRuntime):
         in_host_network = system.target.manifest["spec"]["template"]["spec"].get("hostNetwork")
         if capability in LINK_FAULTS and in_host_network:
             return "the Pods use hostNetwork, so firewall rules would hit their Kubernetes nodes"
+        policies = {it.pod["spec"].get("restartPolicy", "Always") for it in system.members.values()}
+        if capability in ("kill", "memory", "files", "resources") and policies != {"Always"}:
+            return "a server may not return, because the restartPolicy of its Pod is not Always"
         if not (reason := system.why_no_agents):
             return super().lacks(capability)
         if capability != "kill":
@@ -149,6 +159,8 @@ class _System:
 
     @cached_property
     def target(self) -> StatefulSet:
+        if selector := selector_in(self.spec.kubernetes):
+            return LabelledPods.find(self.kubectl, selector, self.spec.containers)
         name = statefulset_in(self.spec.kubernetes) or ""
         return StatefulSet.find(self.kubectl, name, self.spec.containers)
 
