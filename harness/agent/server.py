@@ -33,6 +33,7 @@ from harness.agent.client_network import ClientNetwork
 from harness.agent.links import OBSERVERS, Links
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.probes import Probes
+from harness.agent.sockets import ServerSockets
 from harness.agent.tools import Refused, ToolFailed, log
 
 Answer = dict[str, Any]
@@ -291,6 +292,9 @@ class Agent:
     def _do_served(self) -> Answer:
         ports = {node: machines.listening_ports(it) for node, it in self._machines.items()}
         return {"ports": ports}
+
+    def _do_listening(self, node: str) -> Answer:
+        return {"addresses": sorted(ServerSockets(self._machine(node)).listening)}
 
     def _do_socket(self, number: int) -> None:
         if self._channel is None:

@@ -20,6 +20,7 @@ _ESTABLISHED, _LISTEN, _ALL_STATES = 1, 10, 0xFFF
 _IPV4, _IPV6 = 0x0800, 0x86DD
 _TCP_INFO = struct.Struct("=52xII60xQQ")
 _HEADERS_BYTES = 64
+_DOCKER_DNS = "127.0.0.11"
 
 
 class Socket(NamedTuple):
@@ -44,6 +45,7 @@ class ServerSockets:
     """The sockets of a server at one moment, and those of the local proxies that it calls.
 
     Attributes:
+        listening: the addresses at which they accept connections.
         ports, udp_ports: the ports on which they accept connections, and datagrams.
         tcp: their other TCP sockets.
         closed: the connections that any process of the node has closed in the last minute.
@@ -64,8 +66,10 @@ class ServerSockets:
             own = _inodes(pids)
             own |= _of_local_proxies(own, tcp)
         else:
-            own = {it.inode for it in tcp + udp if it.inode} - _inodes([os.getpid()])
-        self.ports = {it.local[1] for it in tcp if it.inode in own and it.state == _LISTEN}
+            own = {it.inode for it in tcp + udp if it.inode and it.local[0] != _DOCKER_DNS}
+            own -= _inodes([os.getpid()])
+        self.listening = {it.local for it in tcp if it.inode in own and it.state == _LISTEN}
+        self.ports = {port for _, port in self.listening}
         self.udp_ports = {it.local[1] for it in udp if it.inode in own}
         self.tcp = [it for it in tcp if it.inode in own and it.state != _LISTEN]
         self.closed = [it for it in tcp if not it.inode]

@@ -50,6 +50,7 @@ from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
 from harness.engine.settings import ask_settings
 from harness.engine.starvation import Starvation
+from harness.engine.wrong_ports import await_ready
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
@@ -178,7 +179,7 @@ async def conduct(
         _in_control(cluster),
         _releasing(cluster, target),
     ):
-        await start(cluster, target, plan.spec.ready_timeout_s)
+        await start(cluster, target, plan.spec.ready_timeout_s, journal.note)
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
         settings = await ask_settings(target, cluster, simulated=run.simulated)
@@ -221,6 +222,7 @@ async def conduct(
                     recording.liveness = await again.result(recording.liveness, expected)
             if processes is not None:
                 await processes.look()
+                await exits.await_reasons()
         finally:
             recording.crashes = exits.result()
             for observer in observers:
@@ -287,8 +289,10 @@ def _capabilities(run: PreparedRun) -> Iterator[str]:
         yield capability_of(run.nemeses[family], variant)
 
 
-async def start(cluster: Cluster, target: Target, limit_s: float) -> None:
-    """Starts every server, and returns when all of them serve.
+async def start(
+    cluster: Cluster, target: Target, limit_s: float, note: Callable[[str], None] = lambda _: None
+) -> None:
+    """Starts every server, and returns when all of them serve. ``note`` gets hints meanwhile.
 
     Raises:
         NodeFailure: a server exited, or not all servers serve within ``limit_s``.
@@ -304,7 +308,7 @@ async def start(cluster: Cluster, target: Target, limit_s: float) -> None:
     with first_cause():
         async with asyncio.TaskGroup() as group:
             watch = group.create_task(_fail_if_server_exits(cluster))
-            await target.await_ready(cluster, limit_s)
+            await await_ready(cluster, target, limit_s, note)
             watch.cancel()
 
 

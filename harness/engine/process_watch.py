@@ -58,7 +58,7 @@ class ProcessWatch:
         for name in (*ENDS, *STARTS):
             if hasattr(processes, name):
                 own[name] = partial(self._order, name)
-        self.cluster = _view(cluster, processes=_view(processes, **own))
+        self.cluster = view_of(cluster, processes=view_of(processes, **own))
 
     async def run(self) -> None:
         """Looks at the servers again and again, until it is cancelled."""
@@ -115,7 +115,7 @@ class ProcessWatch:
         return log_size(self._real.home(node) / "log.txt")
 
 
-def _view(real: T, **own: object) -> T:
+def view_of(real: T, **own: object) -> T:
     """An object with the attributes of ``real``, some of which ``own`` replaces.
 
     Its class has every attribute, because ``isinstance`` with a protocol ignores ``__getattr__``.

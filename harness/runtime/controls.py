@@ -194,6 +194,10 @@ class Network:
             answer = await self._agent.request("traffic", seconds=seconds)
         return {(source, to): count for source, to, count in answer["links"]}
 
+    async def listening(self, node: str) -> list[tuple[str, int]]:
+        answer = await self._agent.request("listening", node=node)
+        return [(host, port) for host, port in answer["addresses"]]
+
     async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
         return await self._paths.is_direct(links, limit_s)
 

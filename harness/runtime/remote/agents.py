@@ -58,7 +58,7 @@ class Agents:
         """Node → the answer to ``adopt`` from the agent of its links."""
 
     async def request(self, op: str, limit_s: float = ANSWER_S, **fields: Any) -> Any:
-        if "node" in fields:
+        if "node" in fields and self.of_server:
             return await self.of_server[fields["node"]].request(op, limit_s + _SERVER_S, **fields)
         if not self.of_links:
             raise EnvironmentFailure("no agent controls the links")

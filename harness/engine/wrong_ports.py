@@ -1,0 +1,104 @@
+"""Explains why a cluster is not ready, if the client calls a port on which no server listens."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from ipaddress import ip_address
+
+from harness.core.cluster import Cluster, SeesConnections
+from harness.core.errors import HarnessError, NodeFailure
+from harness.core.protocols import Target
+from harness.engine.process_watch import view_of
+
+NOTE_S = 5.0
+"""When the user gets a hint. The wait continues, because some servers open their port late."""
+_DIAL_S = 1.0
+
+
+async def await_ready(
+    cluster: Cluster, target: Target, limit_s: float, note: Callable[[str], None]
+) -> None:
+    """Waits until the target is ready. Meanwhile, ``note`` gets a hint about a closed port.
+
+    Raises:
+        NodeFailure: it is not ready in time. The message says where a server listens.
+    """
+    network = getattr(cluster, "network", None)  # A database that already runs has none.
+    if not isinstance(network, SeesConnections):
+        await target.await_ready(cluster, limit_s)
+        return
+    ports = _Ports(cluster, network)
+
+    async def hint() -> None:
+        words = ""
+        while not words:
+            await asyncio.sleep(NOTE_S)
+            words = await ports.mismatch()
+        note(f"Still waiting: {words}")
+
+    hinting = asyncio.create_task(hint())
+    try:
+        await target.await_ready(view_of(cluster, address=ports.address, dial=ports.dial), limit_s)
+    except NodeFailure as failure:
+        if words := await ports.mismatch():
+            raise NodeFailure(f"{words}\nSo {failure}") from None
+        first = cluster.nodes[0]
+        if not ports.called and (found := await ports.listening(first)):
+            raise NodeFailure(f"{failure}\n{first} listens on {_listed(found)}.") from None
+        raise
+    finally:
+        hinting.cancel()
+
+
+class _Ports:
+    """Records the ports that clients call. They may do so in other threads."""
+
+    def __init__(self, cluster: Cluster, network: SeesConnections) -> None:
+        self._cluster, self._network = cluster, network
+        self.called: defaultdict[str, set[int]] = defaultdict(set)
+
+    def address(self, node: str, port: int) -> tuple[str, int]:
+        self.called[node].add(port)
+        return self._cluster.address(node, port)
+
+    async def dial(self, node: str, port: int, timeout_s: float) -> object:
+        self.called[node].add(port)
+        return await self._cluster.dial(node, port, timeout_s)
+
+    async def listening(self, node: str) -> list[tuple[str, int]]:
+        with suppress(HarnessError):
+            return await self._network.listening(node)
+        return []
+
+    async def mismatch(self) -> str:
+        """Describes a called port that is closed although the server listens elsewhere, if any."""
+        for node, ports in sorted(self.called.copy().items()):
+            found, address = await self.listening(node), self._cluster.addresses[node]
+            for port in sorted(ports.copy()) if found else ():
+                hosts = [host for host, it in found if it == port]
+                if any(it == address or ip_address(it).is_unspecified for it in hosts):
+                    continue
+                if await self._accepts(node, port):  # A container may publish it as another port.
+                    continue
+                advice = "Check the port in the client."
+                if hosts:
+                    advice = "Let the server listen on the node's address, or on 0.0.0.0."
+                return (
+                    f"the client calls {node} at {address}:{port}, but the server listens only on "
+                    f"{_listed(found)}. {advice}"
+                )
+        return ""
+
+    async def _accepts(self, node: str, port: int) -> bool:
+        with suppress(HarnessError, OSError):
+            _, writer = await self._cluster.dial(node, port, _DIAL_S)
+            writer.close()
+            return True
+        return False
+
+
+def _listed(addresses: list[tuple[str, int]]) -> str:
+    return ", ".join(f"[{it}]:{port}" if ":" in it else f"{it}:{port}" for it, port in addresses)
