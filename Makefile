@@ -67,7 +67,7 @@ native: $(VENV)/.installed
 	$(BIN)/pip install --quiet ./native
 
 # Packages to publish. The wheel of the Rust part is for this platform.
-wheel: $(VENV)/bin/python
+wheel: $(BIN)/pip
 	$(BIN)/pip install --quiet build
 	rm -rf dist
 	$(BIN)/python -m build --outdir dist .
@@ -85,14 +85,15 @@ clean:
 	-docker image ls --quiet --filter label=quorum-harness.image | uniq | xargs -r docker image rm --force
 	rm -rf $(VENV) build dist native/target *.egg-info
 
-$(VENV)/bin/python:
+# Not bin/python, which also exists after a failure for lack of the package python3-venv.
+$(BIN)/pip:
 	$(PYTHON) -m venv $(VENV)
 
-$(VENV)/.installed: pyproject.toml | $(VENV)/bin/python
+$(VENV)/.installed: pyproject.toml | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable .
 	touch $@
 
-$(VENV)/.installed-dev: pyproject.toml | $(VENV)/bin/python
+$(VENV)/.installed-dev: pyproject.toml | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable '.[dev]'
 	touch $(VENV)/.installed
 	-$(MAKE) native

@@ -46,7 +46,9 @@ def main(arguments: list[str]) -> int:
             sys.stdout.write(json.dumps(abilities.why_unavailable()) + "\n")
             sys.stdout.flush()
         else:
-            log("usage: harness.agent [cluster [FD] | guest [SSH_CONNECTION [PATH]] | hello]")
+            log(
+                "usage: harness.agent [cluster [FD] | guest [SSH_CONNECTION [PATH [SUDO]]] | hello]"
+            )
             return 2
     except namespaces.CannotIsolate as error:
         log(str(error))

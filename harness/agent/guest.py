@@ -20,7 +20,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from harness.agent import abilities, limits, linux, machines, rules, services
+from harness.agent import abilities, limits, linux, machines, rules, services, watchdogs
 from harness.agent.commands import Command
 from harness.agent.journal import EXIT, KILL, LIMITS, PAUSE, RULES, SERVER, Journal
 from harness.agent.links import addresses_of
@@ -41,9 +41,15 @@ CHUNK_BYTES = 1 << 18
 class Guest(Agent):
     """Adds the requests for the user's machines. docs/agent-protocol.md describes them."""
 
-    def __init__(self, journal: Journal, ssh_connection: str = "", path: str = "") -> None:
-        """``ssh_connection`` and ``path`` are SSH_CONNECTION and PATH from before sudo."""
+    def __init__(
+        self, journal: Journal, ssh_connection: str = "", path: str = "", sudo: str = ""
+    ) -> None:
+        """``ssh_connection`` and ``path`` are SSH_CONNECTION and PATH from before sudo.
+
+        ``sudo`` is what sudo has printed if it refused to start the agent.
+        """
         super().__init__()
+        self._sudo = " ".join(sudo.split())
         self._journal, self._ssh = journal, ssh_connection.split()
         self._probes = Probes(PROBE_PORT)
         self._services: dict[str, Service] = {}
@@ -84,7 +90,7 @@ class Guest(Agent):
 
     def _do_hello(self, probe: bool = False) -> Answer:
         answer = super()._do_hello() | {"ssh": self._ssh, "executable": sys.executable}
-        answer["root"] = os.geteuid() == 0
+        answer |= {"root": os.geteuid() == 0, "sudo": self._sudo}
         if probe:
             with _more_time():
                 answer["lacks"] = abilities.why_unavailable(self._guard(lease=True))
@@ -98,7 +104,7 @@ class Guest(Agent):
     ) -> Answer:
         found = services.make(service)
         words = await found.find()
-        netns = linux.open_netns(found.network())
+        netns = found.open_network()
         for role in roles:
             self._lock(node, role, netns)
         own = machines.ipv4_addresses(netns)
@@ -216,11 +222,18 @@ class Guest(Agent):
     def _ending(self, node: str) -> Service:
         if reason := self._service(node).lacks().get("kill"):
             raise Refused(reason)
+        self._refuse_if_vital(node)
         signalled = [[it.pid, it.started] for it in self._service(node).processes()]
         return self._record(KILL, node, signalled=signalled)
 
+    def _refuse_if_vital(self, node: str) -> None:
+        """A server may arm a watchdog at any time, for example when it becomes the leader."""
+        if reason := watchdogs.why_vital(self._service(node).processes()):
+            raise Refused(reason)
+
     async def _do_pause(self, node: str) -> None:
         async with self._turns[node]:
+            self._refuse_if_vital(node)
             await self._record(PAUSE, node).pause()
 
     async def _do_resume(self, node: str) -> None:
@@ -234,6 +247,8 @@ class Guest(Agent):
     def _do_limit(
         self, node: str, name: str, cpu: float | None, memory: int | None, files: bool
     ) -> None:
+        if cpu is not None or memory is not None or files:
+            self._refuse_if_vital(node)
         self._limits = self._limits or limits.Limits(name, partial(self._journal.record, LIMITS))
         if memory is not None or files:  # The server may exit, even when the limit has ended.
             self._record(EXIT, node)
@@ -274,7 +289,7 @@ def _more_time() -> Iterator[None]:
 
 
 def _lacks(machine: Machine) -> dict[str, str]:
-    """Capability → why the agent's rights or the server's cgroup do not allow it."""
+    """Capability → why the agent's rights, the server's cgroup or its watchdog do not allow it."""
     found = {it: reason for it in ("cpu", "memory") if (reason := limits.why_not(machine, it))}
     for process in machines.server_processes(machine):
         with suppress(ProcessLookupError, FileNotFoundError):
@@ -287,4 +302,6 @@ def _lacks(machine: Machine) -> dict[str, str]:
             except PermissionError:
                 reason = "signals to another user's server need root, or sudo without a password"
                 found |= {"kill": reason, "pause": reason}
+    if reason := watchdogs.why_vital(machines.server_processes(machine)):
+        found |= dict.fromkeys(("kill", "pause", "cpu", "memory", "files"), reason)
     return found

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness.agent import limits, linux, rules, services
+from harness.agent import limits, rules, services
 from harness.agent.processes import SignalFailed
 from harness.agent.tools import Refused, ToolFailed
 
@@ -113,7 +113,7 @@ async def _undo(kind: str, data: Any) -> None:
     service = services.make(data)
     if kind == RULES:
         try:
-            netns = linux.open_netns(service.network())
+            netns = service.open_network()
         except (Refused, FileNotFoundError):
             return  # the rules have vanished with their namespace
         try:

@@ -73,8 +73,8 @@ class Links:
 
     def dropped(self) -> Counter[Link]:
         """The number of packets that cuts have dropped or rejected on each link."""
-        self.firewall.check_lease()
         counts = self.firewall.counts()
+        self.firewall.check_lease()
         counts.subtract(self._passed)
         return counts
 

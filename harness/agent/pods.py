@@ -10,11 +10,12 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.agent import processes
+from harness.agent import linux, processes
 from harness.agent.machines import Process, find_processes
 from harness.agent.service import Service, descendants
 from harness.agent.tools import Refused
 
+INIT = Path("/proc/1")
 _HOLD_POLL_S = 0.01
 _FORKED_WITHOUT_EXEC = 0x40
 """The flag PF_FORKNOEXEC of linux/sched.h."""
@@ -32,6 +33,8 @@ class Pod(Service):
     name: str
     uid: str
     container: str
+    mounted_at: str = ""
+    """Where the container runtime has mounted the Pod's network namespace, if that is known."""
 
     def __post_init__(self) -> None:
         self._holder: asyncio.Task[None] | None = None
@@ -42,12 +45,24 @@ class Pod(Service):
     def processes(self) -> list[Process]:
         return [] if self._holder else self._server()
 
-    def network(self) -> int | str:
+    def open_network(self) -> int:
+        """CRI-O has no pause process, so only a mount keeps the network of a Pod that is down."""
+        if self.mounted_at:
+            return os.open(f"{INIT}/root{self.mounted_at}", os.O_RDONLY)
+        netns = linux.open_netns(pid := self._in_network())
+        mounts = (
+            it.split() for it in (INIT / "mountinfo").read_text(errors="replace").splitlines()
+        )
+        name = f"net:[{os.fstat(netns).st_ino}]"
+        self.mounted_at = next((it[4] for it in mounts if it[3] == name and pid != "self"), "")
+        return netns
+
+    def _in_network(self) -> int | str:
         """The Pod's oldest process with a network of its own, usually the pause process.
 
         For a Pod in the node's network this is the agent, so that no rule can reach the node.
         """
-        found, host = self._all(), Path("/proc/1/ns/net").stat().st_ino
+        found, host = self._all(), (INIT / "ns/net").stat().st_ino
         if not found:
             raise Refused(f"{self.name} has no running process")
         pids = {it.pid for it in found}

@@ -259,7 +259,11 @@ def _tools(guard: Guard) -> list[Tool]:
 
 
 def remove_all(
-    namespaces: Iterable[int | None], used: Sequence[Tool] = (), *, dry_run: bool = False
+    namespaces: Iterable[int | None],
+    used: Sequence[Tool] = (),
+    *,
+    dry_run: bool = False,
+    purposes: Sequence[str] = (CUT, SHAPE),
 ) -> bool:
     """Removes the rules of any agent from network namespaces. Returns whether there were some.
 
@@ -277,14 +281,14 @@ def remove_all(
             if not isinstance(printed, str):
                 if used:
                     raise printed
-            elif text := tool.remove(printed):
+            elif text := tool.remove(printed, purposes):
                 removals.append(Command(tool.load_command, text, netns))
         found = found or bool(removals)
         if removals and not dry_run:
             results = tools.try_all(removals)
             # The command iptables is another name of one variant, so one removal may come too late.
             failed = [it for it in results if isinstance(it, ToolFailed)]
-            if failed and remove_all([netns], used, dry_run=True):
+            if failed and remove_all([netns], used, dry_run=True, purposes=purposes):
                 raise failed[0]
     return found
 

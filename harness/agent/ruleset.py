@@ -41,11 +41,12 @@ class Rules:
         self._machines, self.senders = {it.node: it for it in nodes}, senders
         """``senders`` may get new addresses, but the senders and their order stay the same."""
         self._earlier_counts: Counter[Link] = Counter()
-        """The counts from network namespaces that no longer exist."""
+        """The counts from network namespaces and tables that no longer exist."""
+        self._latest_counts: Counter[Link] = Counter()
         self._verdicts: Mapping[Link, str] = {}
         self._renewed_s = 0.0
-        self._lapsed = False
-        """Whether the lease has ended at some time since there were no rules."""
+        self._gap = ""
+        """Why the rules did not apply at some time since there were none."""
         self._build([tool], self._machines.values())
 
     def set(self, verdicts: Mapping[Link, str]) -> None:
@@ -65,8 +66,12 @@ class Rules:
             text = tool.replace(self._purpose, chosen)
             commands.append(Command(tool.load_command, text, machine.netns))
         began_s = time.monotonic()
-        tools.run_all(commands)
-        self._lapsed = bool(verdicts) and self._has_lapsed()
+        try:
+            tools.run_all(commands)
+        except ToolFailed:
+            self._rebuild()
+            tools.run_all(commands)
+        self._gap = self._why_gap() if verdicts else ""
         self._verdicts, self._renewed_s = verdicts, began_s
 
     def renew(self) -> None:
@@ -74,9 +79,20 @@ class Rules:
         if self._verdicts:
             self.set(self._verdicts)
 
-    def _has_lapsed(self) -> bool:
+    def _rebuild(self) -> None:
+        """Creates the tables again, because a reload of a machine's firewall deletes them."""
+        namespaces = [it.netns for it in self._machines.values()]
+        remove_all(namespaces, self._tools, purposes=[self._purpose])
+        self._build(self._tools, self._machines.values())
+        self._earlier_counts = Counter(self._latest_counts)
+        if self._verdicts:
+            self._gap = "another program has removed the firewall rules"
+
+    def _why_gap(self) -> str:
         leased = self._tools[0].guard.lease and bool(self._verdicts)
-        return self._lapsed or (leased and time.monotonic() > self._renewed_s + SURE_LEASE_S)
+        if leased and time.monotonic() > self._renewed_s + SURE_LEASE_S:
+            return "the firewall rules expired, because the agent has stalled"
+        return self._gap
 
     def check_lease(self) -> None:
         """Makes sure that the current rules were in force all the time.
@@ -84,18 +100,29 @@ class Rules:
         Raises:
             ToolFailed: they were not, so packets may have passed a cut.
         """
-        if self._has_lapsed():
-            raise ToolFailed("the firewall rules expired, because the agent has stalled")
+        if reason := self._why_gap():
+            raise ToolFailed(reason)
 
     def counts(self) -> Counter[Link]:
         """The packets that were dropped, rejected or counted on each link so far."""
+        try:
+            self._latest_counts = self._read_counts()
+        except ToolFailed:
+            self._rebuild()
+            self.renew()
+            self._latest_counts = self._read_counts()
+        return Counter(self._latest_counts)
+
+    def _read_counts(self) -> Counter[Link]:
         senders, tables = list(self.senders), list(product(self._tools, self._machines.values()))
         printed = tools.run_all(
             Command(tool.list_command(self._purpose), netns=it.netns) for tool, it in tables
         )
         counts = Counter(self._earlier_counts)
         for (tool, machine), text in zip(tables, printed):
-            for index, packets in tool.parse_counts(text):
+            if not (found := tool.parse_counts(text)):
+                raise ToolFailed(f"{tool.name} lists no counters in {machine.node}")
+            for index, packets in found:
                 counts[senders[index], machine.node] += packets
         return counts
 

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from harness.agent import processes
+from harness.agent import linux, processes
 from harness.agent.machines import Process, find_processes
 from harness.agent.tools import ENVIRONMENT, Refused, ToolFailed
 
@@ -59,9 +59,9 @@ class Service:
         """The server's living processes, the oldest first."""
         return []
 
-    def network(self) -> int | str:
-        """A process in the network namespace in which the server's links are cut."""
-        return "self"
+    def open_network(self) -> int:
+        """Opens the network namespace in which the server's links are cut."""
+        return linux.open_netns()
 
     def state(self) -> tuple[str, int | None]:
         """See :func:`harness.agent.processes.state`."""

@@ -7,7 +7,7 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.agent import linux, processes
@@ -27,7 +27,8 @@ _HARMLESS = {
     "PropagatesStopTo": "",
 }
 """With other values, a stop fails, deletes the unit, or also hits other units or the machine."""
-_PROPERTIES = ("Id", "LoadState", "ActiveState", "SubState", "MainPID", "ControlGroup", *_HARMLESS)
+_STATES = ("LoadState", "ActiveState", "SubState")
+_PROPERTIES = ("Id", "MainPID", "ControlGroup", "TriggeredBy", *_STATES, *_HARMLESS)
 
 
 @dataclass
@@ -40,6 +41,8 @@ class Unit(Service):
     since: int = 0
     obstacle: str = ""
     """A property because of which the unit must not be stopped."""
+    sockets: list[str] = field(default_factory=list)
+    """The unit's active sockets. They stop with it, because a connection would start it."""
 
     async def find(self) -> str:
         found = await self._properties()
@@ -48,8 +51,17 @@ class Unit(Service):
         self.name, self.group, self.since = found["Id"], found["ControlGroup"], int(time.time())
         if not self.name.endswith(".service"):
             raise Refused(f"{self.name} is not a service")
-        unusual = (name for name, it in _HARMLESS.items() if found.get(name, it) != it)
-        self.obstacle = next((f"{name}={found[name]}" for name in unusual), "")
+        triggers = [it for it in found.get("TriggeredBy", "").split() if it.endswith(".socket")]
+        sockets = [await self._properties(it) for it in triggers]
+        sockets = [it for it in sockets if it["ActiveState"] == "active"]
+        self.sockets = [it["Id"] for it in sockets]
+        unusual = (
+            f"{name}={unit[name]}" + ("" if unit is found else f" in {unit['Id']}")
+            for unit in (found, *sockets)
+            for name, usual in _HARMLESS.items()
+            if {*unit.get(name, "").split()} - {usual, self.name, *self.sockets}
+        )
+        self.obstacle = next(unusual, "")
         return self.running(f"unit {self.name}")
 
     def lacks(self) -> Mapping[str, str]:
@@ -104,7 +116,7 @@ class Unit(Service):
 
         # Otherwise systemd refuses the sixth start in ten seconds. It forgets a unit that is down.
         with suppress(ToolFailed):
-            await run("systemctl", "reset-failed", "--", self.name)
+            await run("systemctl", "reset-failed", "--", self.name, *self.sockets)
         await self._change("start")
         await until(has_started, START_S)
 
@@ -117,13 +129,15 @@ class Unit(Service):
 
         Dependencies are ignored, because otherwise systemd would stop and start other units, too.
         """
-        await run(
-            "systemctl", verb, "--no-block", "--job-mode=ignore-dependencies", "--", self.name
-        )
+        command = ("systemctl", verb, "--job-mode=ignore-dependencies")
+        if self.sockets:  # The server inherits them, so they must be there before it.
+            await run(*command, "--", *self.sockets)
+        await run(*command, "--no-block", "--", self.name)
 
-    async def _properties(self) -> dict[str, str]:
+    async def _properties(self, unit: str = "") -> dict[str, str]:
         wanted = f"--property={','.join(_PROPERTIES)}"
-        lines = (await run("systemctl", "show", wanted, "--", self.name)).decode().splitlines()
+        printed = await run("systemctl", "show", wanted, "--", unit or self.name)
+        lines = printed.decode().splitlines()
         return {name: value for name, _, value in (it.partition("=") for it in lines)}
 
 

@@ -12,7 +12,7 @@ import os
 import signal
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from types import FrameType
@@ -98,6 +98,9 @@ def cli(context: click.Context) -> int:
 
 def main(arguments: list[str] | None = None) -> int:
     """Runs the command line and returns the exit code."""
+    if sys.platform == "win32":
+        words = "Windows is not supported. Install and run the harness in WSL2."
+        return _complain(words, ExitCode.ENVIRONMENT)
     given = sys.argv[1:] if arguments is None else arguments
     with _signals(), delivered():
         # Not list(…): after `harness list` that name is a module here.
@@ -124,18 +127,18 @@ def _run(arguments: list[str]) -> int:
     except click.exceptions.Exit as done:
         return done.exit_code
     except HarnessError as error:
-        return _complain(str(error), error.exit_code)
+        return _complain(str(error), error.exit_code, arguments)
     except click.UsageError as error:
         where = f" (see `{error.ctx.command_path} --help`)" if error.ctx else ""
-        return _complain(error.format_message() + where, ExitCode.USAGE)
+        return _complain(error.format_message() + where, ExitCode.USAGE, arguments)
     except click.ClickException as error:
-        return _complain(error.format_message(), ExitCode.USAGE)
+        return _complain(error.format_message(), ExitCode.USAGE, arguments)
     except KeyboardInterrupt:
         return _complain("Interrupted.", ExitCode.INTERRUPTED)
     except OSError as error:
         # For example a full disk, or a folder that was removed.
         where = f"{error.filename}: " if error.filename else ""
-        return _complain(f"{where}{error.strerror or error}", ExitCode.ENVIRONMENT)
+        return _complain(f"{where}{error.strerror or error}", ExitCode.ENVIRONMENT, arguments)
     except Exception:
         traceback.print_exc()
         return _complain("Internal error. This is a bug in the harness: please report it.", 70)
@@ -162,6 +165,8 @@ def _signals() -> Iterator[None]:
             signal.signal(number, signal.SIG_DFL)
 
 
-def _complain(words: str, code: int) -> int:
-    click.echo(f"harness: {words}", err=True)
+def _complain(words: str, code: int, arguments: Sequence[str] = ()) -> int:
+    from harness.core.settings import without_secrets_of
+
+    click.echo(f"harness: {without_secrets_of(arguments, words)}", err=True)
     return int(code)

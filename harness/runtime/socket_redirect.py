@@ -74,6 +74,12 @@ def install_filter() -> int:
         # An ordinary user must first give up programs such as sudo, for this thread.
         libc.prctl(*map(ctypes.c_long, (_NO_NEW_PRIVILEGES, 1, 0, 0, 0)))
         listener = libc.syscall(*map(ctypes.c_long, arguments), program)
+    if listener < 0 and ctypes.get_errno() == errno.EBUSY:
+        raise OSError(
+            errno.EBUSY,
+            "another program has the only seccomp listener. Run as root, or in WSL2 set "
+            "networkingMode=nat in .wslconfig",
+        )
     if listener < 0:
         raise OSError(ctypes.get_errno(), f"seccomp: {os.strerror(ctypes.get_errno())}")
     return listener

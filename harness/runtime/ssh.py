@@ -22,15 +22,16 @@ from harness.runtime.remote.site import FIRST_LINE, Site
 
 MAX_HOSTS = 9
 _HOST = re.compile(r"(?:\w[\w.@-]*@)?(\w[\w.-]*)", re.ASCII)
-_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15")
+_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=15", "-oRemoteCommand=none")
 
 _SCRIPT = (
     "p=; for it in python3 python3.14 python3.13 python3.12 python3.11 python3.10 python3.9; do "
     '"$it" -I -S -c "import sys; sys.exit(sys.hexversion < 0x3090000)" </dev/null 2>/dev/null '
     '&& p=$(command -v "$it") && break; done; '
     '[ -n "$p" ] || { echo "Python 3.9 or newer is not installed" >&2; exit 1; }; '
-    's=; [ "$(id -u)" = 0 ] || { sudo -n "$p" -I -S -c 0 </dev/null 2>/dev/null && s="sudo -n"; }; '
-    'exec $s "$p" -I -S -c "$0" "$SSH_CONNECTION" "$PATH"'
+    's=; e=; [ "$(id -u)" = 0 ] || '
+    '{ e=$(sudo -n "$p" -I -S -c 0 </dev/null 2>&1) && s="sudo -n" && e=; }; '
+    'exec $s "$p" -I -S -c "$0" "$SSH_CONNECTION" "$PATH" "$e"'
 )
 """Finds Python, and starts it as root if possible. It is one line, so any login shell passes it."""
 

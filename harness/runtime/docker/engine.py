@@ -249,7 +249,7 @@ class Engine:
             for line in response.iter_lines():
                 event = json.loads(line)
                 # While the pull works, every line reports its progress.
-                if reason := event.get("error") or event.get("message"):
+                if reason := _error_in(event) or event.get("message"):
                     raise EngineFailure(f"{action}: {reason}", response.status_code)
                 if time.monotonic() > deadline:
                     raise EngineFailure(f"{action} took more than {limit_s:.0f} s")
@@ -278,8 +278,8 @@ class Engine:
                 timeout=300,
             )
             for event in events:
-                if "error" in event:
-                    last = [*output[-1:], str(event["error"]).strip()]
+                if reason := _error_in(event):
+                    last = [*output[-1:], reason]
                     raise EngineFailure(f"building image {tag}: {': '.join(last)}")
                 if line := str(event.get("stream", "")).strip():
                     output.append(line)
@@ -302,11 +302,12 @@ class Engine:
             if pool.get("Subnet")
         ]
 
-    def bridge(self) -> str:
-        """The name of the interface by which the engine's host reaches its containers."""
+    def bridge(self) -> str | None:
+        """The interface by which the engine's host reaches its containers. Podman names none."""
         with _errors_named("inspecting the default network"):
             options = self._api.inspect_network("bridge").get("Options") or {}
-        return str(options.get("com.docker.network.bridge.name", "docker0"))
+        name: str | None = options.get("com.docker.network.bridge.name")
+        return name
 
     def create_network(
         self, name: str, subnet: str, gateway: str, bridge: str, labels: Mapping[str, str]
@@ -587,6 +588,12 @@ def _errors_named(action: str) -> Iterator[None]:
         raise kind(f"{action}: {reason}", error.status_code or 0) from None
     except (DockerException, requests.RequestException, OSError) as error:
         raise EngineFailure(f"{action}: the engine does not answer ({_cause(error)})") from None
+
+
+def _error_in(event: Mapping[str, Any]) -> str:
+    """The failure in an event of a pull or a build, if any. The field ``error`` is deprecated."""
+    detail = event.get("errorDetail") or {}
+    return str(detail.get("message") or event.get("error") or detail or "").strip()
 
 
 def _no_engine(error: Exception) -> str:

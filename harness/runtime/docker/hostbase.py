@@ -42,7 +42,7 @@ _EXTRAS = (
         for folder in ("usr/lib/*-linux-gnu", "usr/lib64", "usr/lib")
         # xtables loads its matches, and the C library its name services, by name at run time, so
         # ldd does not list them.
-        for pattern in ("xtables/*", "libnss_files*", "libnss_dns*", "faketime/libfaketime*.so.1")
+        for pattern in ("xtables/*", "libnss_files*", "libnss_dns*")
     ),
     *(f"etc/{name}" for name in ("nsswitch.conf", "protocols", "services", "ethertypes")),
     "etc/ld.so.cache",

@@ -180,7 +180,7 @@ def _why_unusable(engine: Engine) -> str | None:
             "--runtime netns, which needs no privileges either, or an engine that runs as root"
         )
     interfaces = {name for _, name in socket.if_nameindex()}
-    if not _in_virtual_machine(info) and engine.bridge() not in interfaces:
+    if not _in_virtual_machine(info) and engine.bridge() not in {None, *interfaces}:
         return (
             "the engine's containers cannot be reached from here: if this is a container, start it "
             "with --network host; or use --runtime netns"

@@ -114,7 +114,8 @@ class RemoteRuntime(ABC):
                 reason = "this needs root, or sudo without a password"
             lacks = agents.adopted[node]["lacks"]
             if reason := reason or next((lacks[it] for it in needed if it in lacks), None):
-                return f"{node}: {reason}"
+                refusal = connection.hello["sudo"]
+                return f"{node}: {reason}" + (f" (sudo failed with “{refusal}”)" if refusal else "")
         return None
 
     def _surveyed(self) -> Survey:
@@ -219,7 +220,8 @@ async def _prepare_links(agents: Agents, network: Network, request: Provision) -
     for source, to in (link for link, is_open in passed.items() if not is_open):
         raise EnvironmentFailure(
             f"{to} receives no UDP from {source}, so the harness cannot prove a fault of a link. "
-            f"Allow UDP port {PROBE_PORT} between the nodes, or use only faults of servers."
+            f"Allow UDP port {PROBE_PORT} between the nodes, in their firewall or NetworkPolicy, "
+            "or use only faults of servers."
         )
 
 
