@@ -44,10 +44,10 @@ async def await_ready(
         await target.await_ready(view_of(cluster, address=ports.address, dial=ports.dial), limit_s)
     except NodeFailure as failure:
         if words := await ports.mismatch():
-            raise NodeFailure(f"{words}\nSo {failure}") from None
+            raise NodeFailure(f"{words} So {failure}") from None
         first = cluster.nodes[0]
         if not ports.called and (found := await ports.listening(first)):
-            raise NodeFailure(f"{failure}\n{first} listens on {_listed(found)}.") from None
+            raise NodeFailure(f"{first} listens on {_listed(found)}, but {failure}") from None
         raise
     finally:
         hinting.cancel()
