@@ -299,11 +299,14 @@ class ChecksClient(Protocol):
 
 
 @runtime_checkable
-class LeavesData(Protocol):
-    """A target whose data may outlive the run."""
+class HoldsResources(Protocol):
+    """A target that holds connections and data for the time of a run."""
 
-    async def release_data(self, cluster: Cluster) -> None:
-        """Lets later runs replace the data. It is called however the run ends."""
+    async def connect_clients(self, cluster: Cluster, nodes: tuple[str, ...]) -> None:
+        """Opens connections before the load. ``nodes`` has the node of each client."""
+
+    async def release_resources(self, cluster: Cluster) -> None:
+        """Gives up what the run holds. It is called however the run ends."""
 
 
 @runtime_checkable

@@ -22,7 +22,7 @@ from harness.core.protocols import (
     ChecksClient,
     ExternalContainers,
     HasLeader,
-    LeavesData,
+    HoldsResources,
     Nemesis,
     Target,
     Workload,
@@ -183,6 +183,8 @@ async def conduct(
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
         settings = await ask_settings(target, cluster, simulated=run.simulated)
+        if isinstance(target, HoldsResources) and plan.script is None:
+            await target.connect_clients(cluster, plan.clients)
         injector = Injector(cluster, target, run.nemeses, journal)
         journal.begin_load(run.workload.model, plan.checkers or run.workload.checkers, settings)
         recording.origin_ns = journal.origin_ns
@@ -279,8 +281,8 @@ async def _releasing(cluster: Cluster, target: Target) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        if isinstance(target, LeavesData):
-            await shielded(target.release_data(cluster))
+        if isinstance(target, HoldsResources):
+            await shielded(target.release_resources(cluster))
 
 
 def _capabilities(run: PreparedRun) -> Iterator[str]:

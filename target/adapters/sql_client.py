@@ -62,12 +62,16 @@ class SqlClient:
         self._database = database
         self._cluster = cluster
         self._node = node
-        self._is_final = process >= FIRST_FINAL
-        self._pauses = Pauses.of(database.options, process)
+        self.become(process)
         self._sessions: dict[str, Session] = {}
         """The open connections by node."""
         self._closing: set[asyncio.Task[None]] = set()
         self._answering = node
+
+    def become(self, process: int) -> None:
+        """Makes this the client of a process."""
+        self._is_final = process >= FIRST_FINAL
+        self._pauses = Pauses.of(self._database.options, process)
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Carries out a call in one transaction."""

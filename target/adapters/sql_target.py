@@ -16,6 +16,7 @@ from typing import Any
 
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, Failed, UsageError
+from harness.core.operations import FIRST_FINAL
 from harness.core.protocols import Client, TargetOptions
 from harness.core.settings import Settings
 from harness.core.sql import ROLLBACK, dialect_of_url, level_name
@@ -40,6 +41,9 @@ _REJECTED = re.compile(
     re.IGNORECASE,
 )
 """Matches errors that waiting does not repair. psycopg gives no code for a failed connection."""
+
+HANDSHAKES = 4
+"""How many clients connect at the same time before the load."""
 
 PATIENCE = 1 / 6
 """The share of ``--ready-timeout`` for which a new server may reject the user or the database,
@@ -75,6 +79,8 @@ class SqlTarget(CustomTarget):
         self._has_started = False
         self._rejection = ""
         self._read_only: dict[str, bool] = {}
+        self._connected: dict[str, list[SqlClient]] = {}
+        """The clients that wait for the load, by node."""
 
     def _client_of(self, url: Url) -> Callable[[Node], UrlClient]:
         # The driver's own limit only frees the thread after the client has stopped waiting.
@@ -82,7 +88,24 @@ class SqlTarget(CustomTarget):
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         """A client that talks to ``node``."""
-        return SqlClient(self._database, cluster, node, process)
+        if process >= FIRST_FINAL or not self._connected.get(node):
+            return SqlClient(self._database, cluster, node, process)
+        client = self._connected[node].pop()
+        client.become(process)
+        return client
+
+    async def connect_clients(self, cluster: Cluster, nodes: tuple[str, ...]) -> None:
+        """Many handshakes at the start of the load would make the first calls time out."""
+        waiting = iter(nodes)
+
+        async def connect() -> None:
+            with suppress(SqlError, TimeoutError):  # The rest connect with their first call.
+                for node in waiting:
+                    client = SqlClient(self._database, cluster, node)
+                    self._connected.setdefault(node, []).append(client)
+                    await asyncio.wait_for(client.session(node), self._options.operation_timeout_s)
+
+        await asyncio.gather(*(connect() for _ in range(HANDSHAKES)))
 
     def reserved(self, cluster: Cluster) -> AbstractAsyncContextManager[None]:
         """Keeps other runs out.
@@ -93,8 +116,9 @@ class SqlTarget(CustomTarget):
         node, timeout_s = cluster.nodes[0], self._options.operation_timeout_s
         return locked(partial(SqlClient, self._database, cluster, node), node, timeout_s)
 
-    async def release_data(self, cluster: Cluster) -> None:
+    async def release_resources(self, cluster: Cluster) -> None:
         """Lets later runs replace the table, if the database still answers."""
+        await asyncio.gather(*(it.close() for unused in self._connected.values() for it in unused))
         if self._table.exists:
             async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
                 with suppress(SqlError, Failed, UsageError, TimeoutError):

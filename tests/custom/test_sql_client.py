@@ -397,3 +397,17 @@ def test_tidb_is_not_held_to_the_promise_of_mysql(monkeypatch):
     with pytest.raises(UsageError, match="Begin the URL with tidb://"):
         get_ready(server, **options, promise="repeatable-read")
     get_ready(server, **options, promise="snapshot-isolation")
+
+
+def test_clients_connect_before_the_load():
+    server = Server()
+
+    async def main():
+        async with database(server, operation_timeout_s=60) as (target, cluster):
+            await target.connect_clients(cluster, ("n1",) * 6)
+            server.answers["SELECT version"] = OSError("no further connection")
+            for process in range(6):
+                async with target.client(cluster, "n1", process) as client:
+                    assert (await client.invoke(APPEND, 60)).outcome is Outcome.OK
+
+    asyncio.run(main())

@@ -30,7 +30,7 @@ async def running(url, folder, *, locks=False, **more):
     async with Unmanaged().provision(request) as cluster:
         await target.await_ready(cluster, 120)
         yield target, cluster
-        await target.release_data(cluster)
+        await target.release_resources(cluster)
 
 
 async def append(run, element):

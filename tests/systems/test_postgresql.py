@@ -19,7 +19,8 @@ from psycopg.pq import PGconn, Ping
 from harness.core.errors import EnvironmentFailure
 from harness.reports.isolation import Proof
 from harness.reports.script import playable
-from tests.cli.commands import until
+from harness.store import load_run
+from tests.cli.commands import harness, until
 from tests.custom.test_sql_tables import append, running
 from tests.ordinary_user import NOBODY
 from tests.packages import need_file
@@ -207,3 +208,17 @@ def test_runs_keep_their_data_if_the_lock_is_lost(url, connect, tmp_path):
 
     with connect() as user:
         asyncio.run(main(user))
+
+
+def test_a_run_reports_whether_its_anomaly_repeated(url, connect, tmp_path):
+    weak = ("--isolation", "read-committed", "--promise", "serializable", "--time-limit", "120")
+    done = harness("run", "--sql", url, *weak, cwd=tmp_path)
+    folder = tmp_path / "runs/latest"
+    played = [
+        it.played for result in load_run(folder).results for it in result.anomalies if it.played
+    ]
+    assert any(it.repeated is not None for it in played), done.stdout
+    for shown in (done.stdout, (folder / "report.html").read_text()):
+        assert "The harness played the script" in shown
+    with connect() as user:
+        assert [*user.execute("SELECT max(quorum_harness_owner) FROM harness_lists")] == [(0,)]
