@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
-INTERFACE = 16
+INTERFACE = 17
 """The version of the interface between Python and the compiled core.
 
 Both sides must have the same version.

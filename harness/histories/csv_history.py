@@ -15,7 +15,9 @@ from functools import lru_cache
 from itertools import takewhile
 from typing import Any
 
+from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.operations import History
+from harness.core.values import freeze, thaw
 from harness.histories.edn import Text
 from harness.histories.field_names import event_fields, operation_fields
 from harness.histories.json_history import read_objects
@@ -163,6 +165,8 @@ def _objects(
             yield at, {name: read(cell) for name, read, cell in cells if name}
     except csv.Error as error:
         raise text.error(at, f"damaged table: {error}") from None
+    except RecursionError:
+        raise text.error(at, TOO_DEEP) from None
     except _RoundedError as error:
         words = f"a spreadsheet rounded a number to {error}. Show its column without an exponent"
         raise text.error(at, f"{words}, and save the table again") from None
@@ -187,15 +191,15 @@ def _value(cell: str) -> Any:
     if _HEX.fullmatch(cell):
         return cell
     try:
-        return json.loads(cell, parse_constant=str)
-    except (ValueError, RecursionError):
+        return not_too_deep(json.loads(cell, parse_constant=str))
+    except ValueError:
         pass
     if cell in ("True", "False", "TRUE", "FALSE"):
         return cell[0] == "T"
     if cell[0] in "[(":
         try:
-            return ast.literal_eval(cell)
-        except (ValueError, SyntaxError, RecursionError, MemoryError):
+            return thaw(freeze(not_too_deep(ast.literal_eval(cell))))
+        except (ValueError, TypeError, SyntaxError, MemoryError):  # It may have a set, or bytes.
             pass
     return cell
 

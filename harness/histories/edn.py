@@ -24,14 +24,9 @@ from decimal import Decimal
 from operator import itemgetter
 from typing import Any, TypeAlias
 
+from harness.core.depth import MAX_DEPTH, TOO_DEEP
 from harness.core.errors import FormatError
 from harness.core.values import Record, Value, freeze, show, thaw
-
-MAX_DEPTH = 100
-"""The deepest nesting of values that the reader accepts.
-
-No history needs more. Without a limit, functions that go through values recursively could fail.
-"""
 
 Form: TypeAlias = "Value | dict[Value, Value]"
 """A value, or the map of an event at the top level."""
@@ -238,7 +233,7 @@ class Forms:
     def _nested(self, opened: re.Match[str], depth: int) -> Form:
         """The collection that begins with an opening bracket."""
         if depth > MAX_DEPTH:
-            raise self._error(opened, f"brackets are nested deeper than {MAX_DEPTH}")
+            raise self._error(opened, TOO_DEEP)
         items: list[Any] = []
         try:
             items.extend(self._forms(_CLOSES[opened[0]], depth))

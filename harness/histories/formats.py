@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from codecs import BOM_UTF8
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from functools import partial
 from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO
 
+from harness.core.depth import TOO_DEEP
 from harness.core.errors import FormatError, UsageError
 from harness.core.gc_control import gc_disabled
 from harness.core.native import COMPILED
@@ -25,9 +27,10 @@ from harness.histories.jepsen_log import LOGGED, OPERATION, read_jepsen_log
 from harness.histories.json_history import read_json
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.memory_cap import within_memory
 from harness.histories.other_files import describe_binary, describe_text
 from harness.histories.session_texts import read_awdit, read_plume, session_format
-from harness.histories.source import find_history, opened, read_bytes
+from harness.histories.source import find_history, opened, read_bytes, read_whole
 
 _KEYED = {"": None, ":keyed": True, ":plain": False}
 """Suffix of a format name → whether values are ``[key value]``.
@@ -45,6 +48,10 @@ _SYNTAX: Mapping[str, Syntax] = {
 """The formats of other tools that the compiled core reads, each with its syntax."""
 _HEAD_BYTES = 4096
 """The compiled core gets a file only if this much of it shows the syntax."""
+_SHARE_OF_CORE = 0.4
+"""The core's columns grow by doubling, and it cannot recover if there is no memory for that."""
+_COPIES = 6
+"""Python needs about this many times the size of a file, or more."""
 _KEPT_BYTES = 1 << 25
 """A larger file is not kept in memory for the doubts, but read again."""
 
@@ -69,7 +76,7 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
     folder of a Jepsen test. The format ``auto`` means that the format is recognised by the content.
 
     Raises:
-        UsageError: the path cannot be read, or the format is unknown.
+        UsageError: the path cannot be read, the format is unknown, or memory runs out.
         FormatError: this is not a history, or it is damaged or of a newer version. The message has
             path, line and column.
     """
@@ -82,11 +89,15 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
         return _with_warning(recorded, words)
-    with opened(path) as file:
-        if COMPILED is not None and (plain := _read_compiled(file, path, format)):
-            return plain
+    with ExitStack() as stack:
+        with within_memory(path):
+            file = stack.enter_context(opened(path))
+        with within_memory(path, _SHARE_OF_CORE):
+            if COMPILED is not None and (plain := _read_compiled(file, path, format)):
+                return plain
         file.seek(0)
-        return read_in_python(file.read(), path, format)
+        with within_memory(path):
+            return read_in_python(read_whole(file, _COPIES), path, format)
 
 
 def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
@@ -183,7 +194,7 @@ def _read(text: Text, format: str) -> History:
                 case _:
                     return read_edn(text, keyed=keyed)
     except RecursionError:
-        raise text.error(0, "values are nested too deep") from None
+        raise text.error(0, TOO_DEEP) from None
 
 
 _OWN_HEADER = re.compile(rb'\s*\{[^{}\n]*"format"\s*:')

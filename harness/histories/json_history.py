@@ -13,6 +13,7 @@ from itertools import chain
 from json import JSONDecodeError, JSONDecoder
 from typing import Any, TypeAlias
 
+from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.operations import History
 from harness.core.values import freeze
 from harness.histories.answers import completions
@@ -228,11 +229,19 @@ def _objects(text: Text, warnings: list[str]) -> Iterator[tuple[int, Object]]:
                 return
             words = f"damaged JSON: {error.msg}, found {content[error.pos :][:20]!r}"
             raise text.error(error.pos, words) from None
-        except (ValueError, RecursionError) as error:
+        except RecursionError:
+            raise text.error(at, TOO_DEEP) from None
+        except ValueError as error:
             # The rest of the message is advice for programmers.
             raise text.error(at, f"damaged JSON: {str(error).partition(';')[0]}") from None
         if not isinstance(data, dict):
             raise text.error(at, f"expected an event, found {content[at:][:20]!r}")
+        if (
+            end - at > 2 * MAX_DEPTH
+            and _brackets(content[at:end]) > MAX_DEPTH
+            and is_too_deep(data)
+        ):
+            raise text.error(at, TOO_DEEP)
         yield at, data
         at = _after_blanks(content, end)
     if listed and at == len(content):
@@ -242,6 +251,10 @@ def _objects(text: Text, warnings: list[str]) -> Iterator[tuple[int, Object]]:
     elif listed and content.lstrip()[0] == "[" and content[at + 1 :].strip():
         end = _after_blanks(content, at + 1)
         raise text.error(end, f"expected the end, found {content[end:][:20]!r}")
+
+
+def _brackets(content: str) -> int:
+    return content.count("[") + content.count("{")
 
 
 def _beginning(text: Text, warnings: list[str]) -> tuple[int, bool]:

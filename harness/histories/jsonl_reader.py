@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.errors import FormatError
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
@@ -45,6 +46,9 @@ def read_jsonl(raw: bytes, path: str) -> tuple[Header, History]:
     warnings: list[str] = []
     with gc_disabled():
         lines = _decode(rest, path, warnings)
+        for place, line in enumerate(lines) if _has_many_brackets(raw) else ():
+            if is_too_deep([line.key, line.value]):
+                raise FormatError(f"{path}:{_line_number(rest, place)}:1: {TOO_DEEP}")
         if _has_other_versions(rest):
             warnings.append("versions are not judged: in this format, only `position` is")
         lines, places = _of_clients(lines)
@@ -107,9 +111,16 @@ def _decode(raw: memoryview, path: str, warnings: list[str]) -> list[Line]:
             if number == len(rows) + 1 and not isinstance(error, msgspec.ValidationError):
                 warnings.append(f"line {number} is cut off and was left out")
                 break
+            words = TOO_DEEP if isinstance(error, RecursionError) else error
             column = _column(row, error)
-            raise FormatError(f"{path}:{number}:{column}: expected an event: {error}") from error
+            raise FormatError(f"{path}:{number}:{column}: expected an event: {words}") from error
     return lines
+
+
+def _has_many_brackets(raw: bytes) -> bool:
+    """Whether a line may be too deep. This is much faster than looking at all values."""
+    others = bytes(range(256)).translate(None, b"[{\n")
+    return b"[" * MAX_DEPTH in raw.translate(bytes.maketrans(b"{", b"["), others)
 
 
 def _has_other_versions(raw: memoryview) -> bool:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from io import BufferedReader, BytesIO, RawIOBase
 from pathlib import Path
 from typing import Any, BinaryIO
 
 from harness.core.errors import FormatError, HarnessError, UsageError
+from harness.histories.memory_cap import free_bytes
 
 STANDARD_INPUT = Path("-")
 HISTORIES = ("history.edn", "history.txt", "jepsen.log")
@@ -21,6 +22,7 @@ Only ``history.edn`` contains errors as data. The others contain them as text.
 LATEST = "latest"
 """The name of Jepsen's link to the newest run of a test."""
 
+_CHUNK = 1 << 20
 _COMPRESSED = {
     b"\x1f\x8b\x08": "gzip",
     b"\x28\xb5\x2f\xfd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
@@ -59,11 +61,28 @@ def read_bytes(path: Path) -> bytes:
     if path == STANDARD_INPUT and sys.stdin is None:
         raise UsageError("-: standard input is closed")
     try:
-        raw = sys.stdin.buffer.read() if path == STANDARD_INPUT else path.read_bytes()
+        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else path.open("rb") as file:
+            raw = read_whole(file, copies=2)
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
     module = _module_for(raw)
-    return raw if module is None else _Unpacked(BytesIO(raw), module, path).readall()
+    if module is None:
+        return raw
+    return read_whole(BufferedReader(_Unpacked(BytesIO(raw), module, path)), copies=2)
+
+
+def read_whole(file: BinaryIO, copies: int) -> bytes:
+    """The rest of a file.
+
+    Raises:
+        MemoryError: there is no room for this number of copies of it.
+    """
+    content = BytesIO()
+    most = free_bytes() // copies if content.write(file.read(_CHUNK)) == _CHUNK else _CHUNK
+    while content.write(file.read(_CHUNK)):
+        if content.tell() > most:
+            raise MemoryError
+    return content.getvalue()
 
 
 def _module_for(head: bytes) -> str | None:
@@ -88,7 +107,7 @@ class _Unpacked(RawIOBase):
     def readinto(self, buffer: Any) -> int:
         try:
             return int(self._file.readinto(buffer))
-        except HarnessError:  # the time limit
+        except (HarnessError, MemoryError):  # a limit
             raise
         except Exception as error:  # Each of these modules raises its own errors.
             raise FormatError(f"{self._path}: cannot be decompressed: {error}") from error

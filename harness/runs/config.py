@@ -6,12 +6,14 @@ The options of a run are in the tables ``target``, ``client`` and ``run``, those
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, product, starmap
 from pathlib import Path
 from typing import Any
 
+from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.runs.options import FIELDS, spec_from, texts
@@ -21,6 +23,10 @@ from harness.target.adapters.sql_url import without_password
 
 FILE = "harness.toml"
 """The default file. It is read if it is in the current directory."""
+
+MAX_LENGTH = 1_000_000
+_LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{MAX_DEPTH}}}""")
+"""Matches a key with too many dots. The parser would need quadratic time and memory for it."""
 
 PLACES = {
     "target": ("target.name",),
@@ -199,10 +205,18 @@ def _axis(name: str, entries: object, path: Path) -> Iterator[dict[str, Any]]:
 
 def _tables(path: Path) -> Mapping[str, Any]:
     try:
-        return tomllib.loads(path.read_text())
+        with path.open() as file:
+            text = file.read(MAX_LENGTH + 1)
+        if len(text) > MAX_LENGTH:
+            raise UsageError(f"{path}: the file has more than {MAX_LENGTH:,} characters")
+        if _LONG_KEY.search(text):
+            raise RecursionError
+        return not_too_deep(tomllib.loads(text))
+    except RecursionError:
+        raise UsageError(f"{path}: {TOO_DEEP}") from None
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except ValueError as error:
         raise UsageError(f"{path}: not TOML: {error}") from error
 
 

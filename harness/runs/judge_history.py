@@ -32,6 +32,7 @@ from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, wo
 from harness.histories.doubts import Doubt
 from harness.histories.formats import Recorded
 from harness.histories.function_names import with_known_functions
+from harness.histories.memory_cap import within_memory
 from harness.histories.spellings import with_plain_results
 from harness.runs.run_checks import Choices, Judged, judged_history, run_timed
 
@@ -43,6 +44,12 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         UsageError: the model does not fit the history, or the verdict depends on the model.
     """
     choices = replace(choices, promise=OTHER_NAMES.get(choices.promise or "", choices.promise))
+    with within_memory(path):
+        return _judge_readings(path, recorded, choices)
+
+
+def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """A violation counts only if all readings of the file have one."""
     judged = _judge(path, recorded, choices)
     if judged.record.ending.outcome is not RunOutcome.BROKEN:
         return judged

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.checker.checks.isolation import level_of_transactions
 from harness.checker.transactions.initial_rows import initial_rows
 from harness.checker.transactions.last_reads import RecordedIsolationCheck
-from harness.checker.transactions.steps import model_of
+from harness.checker.transactions.steps import model_of, require_lists
 from harness.core.columns import samples
 from harness.core.errors import UsageError
 from harness.core.findings import GARBAGE_READ
@@ -55,30 +55,37 @@ def judge_transactions(
     of_elle = recorded.format.startswith(("edn", "json:")) or recorded.format == "json"
     if searchable and (promise != LINEARIZABLE or not of_elle):
         return as_one_object(choices)
-    checker = RecordedIsolationCheck(level_of_transactions(promise), repeats=not searchable)
+    level = level_of_transactions(promise)
+    if model == LIST_APPEND:
+        require_lists(samples(history.operations))
 
-    def judged_as(reading: History) -> Judged:
+    def searched(*decisive: RunOutcome) -> Judged | None:
+        with suppress(UsageError):
+            strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
+            if (other := as_one_object(strict)).record.ending.outcome in decisive:
+                return other
+        return None
+
+    def judged_as(reading: History, *, repeats: bool = True) -> Judged:
+        checker = RecordedIsolationCheck(level, repeats)
         results = run_timed([checker], Evidence(reading, recorded.header.nodes, model), choices)
         other = replace(recorded, history=reading)
         return judged_history(path, other, model, results, model_given=choices.model is not None)
 
     try:
-        judged = judged_as(history)
+        judged = judged_as(history, repeats=not searchable)
     except UsageError:
         if searchable:
             return as_one_object(choices)
         raise
     garbage = GARBAGE_READ in judged.record.results[0].figures
-    if given is None and not searchable:
+    if searchable and garbage and (passed := searched(RunOutcome.PASSED)):
+        return passed
+    if given is None:
         judged = _with_initial_rows(judged, judged_as)
-    if (searchable and garbage) or (registers and judged.record.results[0].limit is not None):
-        with suppress(UsageError):
-            strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
-            other = as_one_object(strict)
-            outcome = other.record.ending.outcome
-            decides = checker.name == STRICT_SERIALIZABLE and not (searchable and garbage)
-            if outcome is RunOutcome.PASSED or (outcome is RunOutcome.BROKEN and decides):
-                return other
+    if registers and judged.record.results[0].limit is not None:
+        broken = [RunOutcome.BROKEN] if level == STRICT_SERIALIZABLE else []
+        return searched(RunOutcome.PASSED, *broken) or judged
     return judged
 
 

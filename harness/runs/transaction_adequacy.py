@@ -18,6 +18,9 @@ MIN_COMMITTED_SHARE = 0.05
 A database that aborts nearly everything keeps every isolation level.
 """
 
+MIN_COMMITTED = 100
+"""If fewer transactions of a generated load commit, the run is inconclusive."""
+
 
 def doubt(record: RunRecord) -> str:
     """A message that too few transactions committed, or that none saw another one. Else empty."""
@@ -37,6 +40,9 @@ def doubt(record: RunRecord) -> str:
     load = [] if record.plan and record.plan.script else of_form(readers, lambda it: not it.final)
     if writers and not any(map(_saw_another, load or readers)):
         return f"no read {'of the load ' if load else ''}saw a write of another transaction"
+    done = len(of_form(transactions, lambda it: it.outcome is Outcome.OK and not it.final))
+    if transactions and done < MIN_COMMITTED and not (record.plan and record.plan.script):
+        return f"only {done} transactions of the load committed, fewer than {MIN_COMMITTED}"
     return ""
 
 

@@ -31,7 +31,7 @@ use pyo3::prelude::*;
 
 /// The version of the interface to `harness.checker.search.native`, which must have the same
 /// number.
-const INTERFACE: u32 = 16;
+const INTERFACE: u32 = 17;
 
 /// Copies the numbers of a `harness.checker.search.problem.Problem`. Returns a ValueError if they
 /// are not consistent.

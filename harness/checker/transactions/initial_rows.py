@@ -14,6 +14,7 @@ from harness.checker.transactions.steps import checked, list_of, rows_of, steps_
 from harness.core.columns import between, samples
 from harness.core.findings import GARBAGE_READ
 from harness.core.operations import Call, History, Operation, Outcome
+from harness.core.steps import changed_keys
 from harness.core.transactions import INIT, READ, SELECT, WRITE
 from harness.core.values import Value, show
 from harness.core.verdict import CheckResult
@@ -53,7 +54,8 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
     first, index = transactions[0], max(it.index for it in transactions) + 1
     call = Call(INIT, None, steps)
     init = Operation(index, first.process, call, Outcome.OK, first.start, first.start, steps)
-    return Assumed([init, *transactions], words, likely=not empty)
+    unwritten = rows.items() - written(step for it in transactions for step in steps_of(it))
+    return Assumed([init, *transactions], words, likely=bool(unwritten) and not empty)
 
 
 def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
@@ -74,8 +76,9 @@ def _may_be_initial(history: History, result: CheckResult) -> bool:
 def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value, Value]:
     """The first value of each register that had one. ``empty``: whether some registers had none.
 
-    A value that was never written counts if it was read before the first commit to its key. If no
-    register was empty, these values and 0 count for the other registers too.
+    A value counts if it was read before the first commit to its key. If it was written later, its
+    reader must have replaced it, as when a balance returns to its first value. If no register was
+    empty, these values and an unexplained 0 count for the other registers too.
     """
     began: dict[tuple[Value, Value], int] = {}
     changed: dict[Value, float] = defaultdict(lambda: inf)
@@ -90,9 +93,11 @@ def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value,
         for key, value in _reads([it]):
             if (it.end or 0) < began.get((key, value), inf):
                 unexplained[key].append(value)
-                if (key, value) not in began and it.start <= changed[key]:
+                own = (key, value) not in began or key in changed_keys(it.call)
+                if own and it.start <= changed[key]:
                     early.setdefault(key, value)
-    usual = set() if empty else {0, *early.values()}
+    zero = [0] if any(0 in it for it in unexplained.values()) else []
+    usual = set() if empty else {*zero, *early.values()}
     rows = {key: value for key, value in _reads(transactions) if value in usual}
     rows |= early
     rows |= {key: it for key, some in unexplained.items() for it in some[:1] if it in usual}

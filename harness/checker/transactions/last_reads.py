@@ -22,7 +22,7 @@ from harness.checker.transactions.explain import Proof
 from harness.checker.transactions.minimize import Part
 from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of
 from harness.core import findings
-from harness.core.columns import between, keys_changed_by, latest, of_form, samples
+from harness.core.columns import Columns, between, keys_changed_by, latest, of_form, samples
 from harness.core.gc_control import gc_disabled
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
@@ -32,9 +32,6 @@ from harness.core.transactions import LIST_APPEND, READ, TXN, Step
 from harness.core.units import SECOND
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult, Verdict, plain_result
-
-TAIL = 1000
-"""A key counts if it was read after all changes, or by this number of transactions before them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +55,8 @@ class RecordedIsolationCheck:
         ):
             return result
         with gc_disabled():
-            gaps = [*_Ending(history, lists=model == LIST_APPEND).gaps()]
+            keys = _suspects(history.operations, lists=model == LIST_APPEND)
+            gaps = [*_Ending(history, lists=model == LIST_APPEND).gaps(keys)] if keys else []
         if lost := [it for it in gaps if it.proven]:
             shown = lost[0].anomaly(lists=model == LIST_APPEND)
             count = counted(len(lost), str(findings.finding(shown.kind)))
@@ -111,6 +109,11 @@ class _Key:
     writes: list[_Access] = field(default_factory=list)
     reads: list[_Access] = field(default_factory=list)
 
+    def last(self) -> Sequence[_Access]:
+        """The reads that began after the last commit."""
+        since = max((it.end for it, _ in self.writes if it.end is not None), default=inf)
+        return [it for it in self.reads if it[0].start > since]
+
     def lacking(self, last: Sequence[_Access], *, lists: bool) -> Iterator[tuple[_Access, bool]]:
         """The commits that these reads lack, and whether the reads have a later one."""
         read = {it for _, (_, _, answer) in last for it in (list_of(answer) if lists else [answer])}
@@ -123,40 +126,57 @@ class _Key:
             yield others[-1], False
 
 
+def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]:
+    """The keys whose very last read lacks an earlier commit."""
+    wanted: set[Value] | None = None
+    if any(it.call.key is not None for it in samples(operations)):
+        operations = [*checked(operations)]
+    elif isinstance(operations, Columns) and operations.rows.has_transactions:
+        names, rows = operations.rows.behind_at_end()
+        wanted, operations = {*names}, operations.view(rows)
+    keys: dict[Value, _Key] = defaultdict(_Key)
+    for it in operations:
+        for step in steps_of(it) if it.outcome is not Outcome.FAIL and it.call.f == TXN else ():
+            if wanted is not None and step[1] not in wanted:
+                continue
+            if step[0] in WRITES:
+                keys[step[1]].writes.append((it, step))
+            elif step[0] == READ and it.outcome is Outcome.OK:
+                keys[step[1]].reads.append((it, step))
+    return [it for it in keys.values() if it.last() and any(it.lacking(it.reads[-1:], lists=lists))]
+
+
 class _Ending:
     """The end of a history of transactions."""
 
     def __init__(self, history: History, *, lists: bool) -> None:
         self._history, self._lists = history, lists
-        self._transactions = of_form(
-            history.operations, lambda it: it.call.f == TXN and it.outcome is not Outcome.FAIL
-        )
-        done = successful(self._transactions)
+        done = successful(history.operations)
         commits = of_form(done, lambda it: not only_reads(it.call))
-        self._quiet = max((it.end or 0 for it in latest(commits, "end")), default=0)
+        self._quiet = max(it.end or 0 for it in latest(commits, "end"))
         readers = of_form(done, lambda it: any(step[0] == READ for step in steps_of(it)))
-        earlier = between(readers, "start", high=self._quiet)
-        self._has_load = len(earlier) >= LOAD_READS
-        self._tail = readers[max(0, len(earlier) - TAIL) :]
+        final = between(readers, "start", low=self._quiet + 1)
+        self._has_load = len(readers) - len(final) >= LOAD_READS
         self._nodes = {it.node for it in samples(readers)} - {None}
-        self._commits = commits
+        changed = keys_changed_by(commits)
+        read = {key for it in final for _, key, _ in steps_of(it)}
+        self._read_back = changed <= read and (lists or len(changed) >= READ_BACK)
 
-    def gaps(self) -> Iterator[_Gap]:
+    def gaps(self, keys: Sequence[_Key]) -> Iterator[_Gap]:
         """The writes that are lost, or may be."""
-        keys, read_back = self._keys()
         for key in keys:
-            since = max((it.end or 0 for it, _ in key.writes), default=inf)
-            if last := [it for it in key.reads if it[0].start > since]:
-                yield from [*self._never_read(key, last, read_back)] or self._vanished(key, last)
+            last = key.last()
+            yield from [*self._never_read(key, last)] or self._vanished(key, last)
 
-    def _never_read(self, key: _Key, last: Sequence[_Access], read_back: bool) -> Iterator[_Gap]:
+    def _never_read(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
         """The writes that none of the last reads has."""
         final = [it for it in last if it[0].start > self._quiet]
+        everywhere, clients = self._are_everywhere(final), (_clients(final), _clients(last))
         for write, overtaken in key.lacking(last, lists=self._lists):
             old = self._is_old(write[0], last[-1][0], overtaken=overtaken)
-            several = len(_clients(last if old else final)) > 1
-            if overtaken or several or read_back or (old and self._has_load):
-                yield _Gap(write, last[-1], old and (overtaken or self._are_everywhere(final)))
+            several = len(clients[old]) > 1
+            if overtaken or several or self._read_back or (old and self._has_load):
+                yield _Gap(write, last[-1], old and (overtaken or everywhere))
 
     def _vanished(self, key: _Key, last: Sequence[_Access]) -> Iterator[_Gap]:
         """The writes that were still there after the last commit, and then no longer."""
@@ -169,30 +189,10 @@ class _Ending:
     def _are_everywhere(self, reads: Sequence[_Access]) -> bool:
         return len(_clients(reads)) > 1 and self._nodes <= {it.node for it, _ in reads}
 
-    def _keys(self) -> tuple[Sequence[_Key], bool]:
-        """The keys that count, and whether all changed keys were read after all changes."""
-        keys: dict[Value, _Key] = defaultdict(_Key)
-        for it in checked(self._tail):
-            for step in (step for step in steps_of(it) if step[0] == READ):
-                keys[step[1]].reads.append((it, step))
-        read = {step[1]: it.start for it in self._tail for step in steps_of(it) if step[0] == READ}
-        for at in range(0, len(self._transactions), TAIL):
-            # Most parts of a long history have none of these keys, and need no Python objects.
-            part = self._transactions[at : at + TAIL]
-            if keys_changed_by(part).isdisjoint(read):
-                continue
-            for it in checked(part):
-                for step in steps_of(it):
-                    if step[0] in WRITES and step[1] in keys:
-                        keys[step[1]].writes.append((it, step))
-        changed = keys_changed_by(self._commits)
-        enough = self._lists or len(changed) >= READ_BACK
-        return [*keys.values()], enough and all(read.get(it, -inf) > self._quiet for it in changed)
-
     def _is_old(self, writer: Operation, reader: Operation, *, overtaken: bool) -> bool:
         """Whether a read came too long after a commit to be just the end of a load."""
         age = reader.start - (writer.end or 0)
-        half = (reader.start - self._transactions[0].start) // 2
+        half = (reader.start - self._history.operations[0].start) // 2
         return not self._has_load or age > (
             min(SECOND, half) if overtaken and self._history.timed else half
         )

@@ -88,6 +88,20 @@ def model_of(operations: Iterable[Operation], given: str | None = None) -> str:
     return RW_REGISTER if names <= {WRITE} else CLOSED_PREDICATE
 
 
+def require_lists(operations: Iterable[Operation]) -> None:
+    """Raises UsageError if no read returned a list, but some returned joined elements."""
+    texts, elements = set[Value](), set[Value]()
+    for name, _, value in (step for it in operations for step in as_steps(steps_of(it))):
+        if name != READ:
+            elements.update((value, str(value)))
+        elif isinstance(value, tuple) and value:
+            return
+        elif isinstance(value, str):
+            texts.add(value)
+    if joined := sorted(map(show, texts - elements)):
+        raise UsageError(f"the reads return texts like {joined[-1]:.40}. Record them as lists")
+
+
 def checked(operations: Iterable[Operation]) -> Iterator[Operation]:
     """The transactions of a history. The key of an operation becomes part of its steps' keys.
 

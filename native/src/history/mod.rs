@@ -1,5 +1,6 @@
 //! A history as columns of numbers, and its conversion from and to Python objects.
 
+mod last_reads;
 pub mod objects;
 pub mod queries;
 pub mod rows;

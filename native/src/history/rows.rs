@@ -3,7 +3,7 @@
 use super::steps::Action;
 use super::table::{Table, NEVER};
 use super::values::{compared, Data, Value, ValueSet};
-use super::{objects, queries};
+use super::{last_reads, objects, queries};
 use crate::number_map::NumberMap;
 use pyo3::exceptions::{PyIndexError, PyValueError};
 use pyo3::prelude::*;
@@ -196,6 +196,12 @@ impl Rows {
             .filter(|it| seen.insert(it.key))
             .map(|it| objects::object_of(py, values, it.key))
             .collect()
+    }
+
+    fn behind_at_end<'py>(&self, py: Python<'py>) -> PyResult<(Vec<Bound<'py, PyAny>>, Rows)> {
+        let (keys, rows) = last_reads::behind(self);
+        let keys = keys.into_iter().map(|it| objects::object_of(py, &self.table.values, it));
+        Ok((keys.collect::<PyResult<_>>()?, rows))
     }
 
     /// The first row for each value in a column.

@@ -325,3 +325,16 @@ def test_put_and_get_may_belong_to_a_queue(verdict):
     steps = put("a"), put("b"), get("a"), get("b"), get()
     assert [verdict(*steps, model=it) for it in (None, "fifo-queue")] == ["unknown", "valid"]
     assert verdict(put("a"), get("a"), put("b"), get("b"), get()) == "invalid"
+
+
+@pytest.mark.parametrize(
+    "stated", [{"status": "fail"}, {"status": 503}, {"ok": False}, {"status": "ok", "result": "a"}]
+)
+def test_an_error_does_not_reverse_the_outcome_of_a_read(stated, verdict):
+    read = get(error="key not found", **stated)
+    assert verdict(put("a", status="ok", ok=True), read, get("a", status="ok", ok=True)) == "valid"
+
+
+def test_an_error_does_not_undo_a_successful_write(verdict):
+    writes = put("a", status="ok"), put("b", status="ok", error="conflict")
+    assert verdict(*writes, get("b", status="ok")) == "valid"

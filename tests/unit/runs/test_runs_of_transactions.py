@@ -24,6 +24,8 @@ def txn(*steps, outcome=OK, final=False, start=0, **rest):
     return replace(made, result=steps if outcome is OK else None, process=FIRST_FINAL * final)
 
 
+IDLE = [txn(("r", 99, None))] * 89
+MORE = [txn(("append", 0, it)) for it in range(2, 92)]
 WRITES = [txn(("append", key, 1)) for key in range(10)]
 SEEN, BLIND = txn(("r", 1, (1,))), txn(("r", 1, None))
 OWN = txn(("append", 20, 1), ("r", 20, (1,)), ("insert", 21, 2), ("rp", ("=", 2), ((21, 2),)))
@@ -34,9 +36,13 @@ ABORTED = txn(("append", 1, 2), outcome=FAIL, error="40001")
 @pytest.mark.parametrize(
     ("operations", "reason"),
     [
-        ([*WRITES, SEEN, *[ABORTED] * 150], None),
-        ([*WRITES, txn(("rp", ("=", 2), ((21, 2),)))], None),
-        ([*WRITES, FINAL], None),
+        ([*WRITES, *IDLE, SEEN, *[ABORTED] * 150], None),
+        (
+            [*WRITES, *IDLE[1:], SEEN, FINAL, ABORTED],
+            "only 99 transactions of the load committed, fewer than 100",
+        ),
+        ([*WRITES, *IDLE, txn(("rp", ("=", 2), ((21, 2),)))], None),
+        ([*WRITES, *MORE, FINAL], None),
         ([*WRITES[:9], SEEN], "9 writes succeeded, fewer than 10"),
         ([SEEN] * 20, "nothing was written, only read"),
         (
@@ -47,6 +53,7 @@ ABORTED = txn(("append", 1, 2), outcome=FAIL, error="40001")
         (
             [
                 *WRITES,
+                *MORE,
                 FINAL,
                 txn(*(("r", it, None) for it in (1, 2, 99)), outcome=FAIL, final=True),
             ],

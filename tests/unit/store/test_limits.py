@@ -1,0 +1,87 @@
+"""Tests inputs that are too large, too deep, or of an unknown shape."""
+
+from __future__ import annotations
+
+import gzip
+import subprocess
+import sys
+
+import pytest
+
+from harness.core.errors import UsageError
+from harness.histories import memory_cap
+from harness.histories.formats import read_history
+from harness.runs.config import read_run
+from tests.fuzz_shapes import problem, text_of
+
+
+@pytest.mark.parametrize("syntax", ["json", "jsonl", "edn", "csv"])
+@pytest.mark.parametrize("depth", [101, 600, 5000])
+def test_deep_histories(syntax, depth, tmp_path):
+    text = text_of([{"process": 0, "type": "invoke", "f": "write", "value": 77}], syntax)
+    (path := tmp_path / "history").write_text(text.replace("77", "[" * depth + "]" * depth))
+    with pytest.raises(UsageError, match=r"history:\d+:\d+: .*nested deeper than 100"):
+        read_history(path)
+
+
+@pytest.mark.parametrize("depth", [101, 5000])
+@pytest.mark.parametrize(
+    "parts", [("a=", "[", "", "]"), ("a=", "{a=", "1", "}"), ("[", "a.", "a]", "")]
+)
+def test_deep_toml(parts, depth, tmp_path):
+    first, opening, middle, closing = parts
+    (path := tmp_path / "harness.toml").write_text(
+        first + opening * depth + middle + closing * depth
+    )
+    with pytest.raises(UsageError, match="nested deeper than 100"):
+        read_run(path)
+
+
+@pytest.mark.parametrize(
+    ("head", "row"),
+    [
+        ("f,value,start,end\n", "put,1,1,2\n"),
+        ("", "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read}\n"),
+    ],
+    ids=["csv", "edn"],
+)
+def test_gigabytes_under_a_memory_cap(head, row, tmp_path):
+    megabyte = gzip.compress(row.encode() * (2**20 // len(row)))
+    (path := tmp_path / "history.gz").write_bytes(gzip.compress(head.encode()) + megabyte * 3000)
+    command = 'ulimit -v 200000; exec "$0" -m harness check --timeout 1000 "$1"'
+    done = subprocess.run(
+        ["sh", "-c", command, sys.executable, path], capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, done.stderr.count("\n")) == (2, 1), done.stderr
+    assert "too large for the free memory" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {
+            "self/cgroup": "0::/a/b",
+            "a/b/memory.max": "max",
+            "a/memory.max": "900",
+            "a/memory.stat": "anon 200\nfile 700",
+        },
+        {
+            "self/cgroup": "4:memory:/hidden\n0::/",
+            "memory/memory.limit_in_bytes": "900",
+            "memory/memory.stat": "total_rss 200",
+        },
+    ],
+)
+def test_the_limit_of_an_enclosing_cgroup_counts(files, tmp_path, monkeypatch):
+    usual = {"meminfo": "MemAvailable: 50 kB", "self/status": "VmSize: 1 kB\nVmData: 1 kB"}
+    for name, content in (files | usual).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(content)
+    monkeypatch.setattr(memory_cap, "PROC", tmp_path)
+    monkeypatch.setattr(memory_cap, "CGROUPS", tmp_path)
+    assert memory_cap.free_bytes() == 700
+
+
+@pytest.mark.parametrize("count", [400, pytest.param(20_000, marks=pytest.mark.soak)])
+def test_records_of_any_shape(count, tmp_path):
+    assert not next(filter(None, (problem(it, tmp_path) for it in range(count))), None)
