@@ -41,7 +41,7 @@ def doubt(record: RunRecord) -> str:
     if writers and not any(map(_saw_another, load or readers)):
         return f"no read {'of the load ' if load else ''}saw a write of another transaction"
     done = len(of_form(transactions, lambda it: it.outcome is Outcome.OK and not it.final))
-    if transactions and done < MIN_COMMITTED and not (record.plan and record.plan.script):
+    if transactions and done < MIN_COMMITTED and (record.plan is None or record.plan.follows):
         return f"only {done} transactions of the load committed, fewer than {MIN_COMMITTED}"
     return ""
 

@@ -114,7 +114,7 @@ def test_sqlite_carries_out_each_workload_in_empty_tables(workload, calls):
 def run(**options):
     """A run that ends after a fixed number of transactions, however slow the machine is."""
     kind = plugins.load("workloads", "list-append")
-    left, next_call = iter(range(60)), kind.next
+    left, next_call = iter(range(250)), kind.next
 
     def limited(self, thread):
         return None if next(left, None) is None else next_call(self, thread)

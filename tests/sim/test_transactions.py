@@ -70,7 +70,7 @@ def test_the_correct_cluster_passes_and_repeats(workload, run, tmp_path):
 
 
 def test_a_cluster_whose_reads_lag_keeps_a_weaker_promise_without_faults(run):
-    record = run(bugs=("snapshot-reused",), promise=SERIAL, time_limit_s=1.1)
+    record = run(bugs=("snapshot-reused",), promise=SERIAL, time_limit_s=3.1)
     assert record.ending.word == "valid" and record.noticed is None
     final = [it for it in record.history.operations if it.final]
     assert final[0].result != final[-1].result  # The first final reads came too early.

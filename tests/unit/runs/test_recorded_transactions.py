@@ -223,7 +223,9 @@ def test_equal_values_cause_no_violation(count=150):
         if kind in ("blind writes", "read before write"):
             tried += 1
             merged = [
-                with_steps(it, ((f, key, value and hash(value) % 2) for f, key, value in steps_of(it)))
+                with_steps(
+                    it, ((f, key, value and hash(value) % 2) for f, key, value in steps_of(it))
+                )
                 for it in history.operations
             ]
             before = check_isolation(history, "prefix").strength

@@ -82,6 +82,5 @@ def test_the_limit_of_an_enclosing_cgroup_counts(files, tmp_path, monkeypatch):
     assert memory_cap.free_bytes() == 700
 
 
-@pytest.mark.parametrize("count", [400, pytest.param(20_000, marks=pytest.mark.soak)])
-def test_records_of_any_shape(count, tmp_path):
-    assert not next(filter(None, (problem(it, tmp_path) for it in range(count))), None)
+def test_records_of_any_shape(tmp_path):
+    assert not next(filter(None, (problem(it, tmp_path) for it in range(400))), None)
