@@ -44,13 +44,15 @@ def faulty(model: str, rng: Random) -> list[Operation]:
     answered = [at for at, it in enumerate(operations) if it.outcome is Outcome.OK]
     end = max(it.end or it.start for it in operations)
     reads = [operations[at] for at in answered if _only_reads(operations[at])]
-    last = rng.choices(reads, k=rng.choice((0, 0, 1, 1, 2))) if reads else []
+    last = rng.choices(reads, k=rng.choice((0, 0, 1, 1, 3))) if reads else []
+    if last and rng.random() < 0.5:
+        last[0] = rng.choice((reads[-1], _with_wrong_answer(reads[-1], rng)))
     for number, node in enumerate(NODES[: rng.choice((1, 5))] if last else ()):
         read, end = replace(rng.choice(last), process=FIRST_FINAL + number, node=node), end + 2
         answered.append(len(operations))
         operations.append(replace(read, start=end - 1, end=end))
     while answered and rng.random() < 0.4:
-        at = rng.choice(answered)
+        at = rng.choice([it for it in answered if operations[it].result] or answered)
         operations[at] = _with_wrong_answer(operations[at], rng)
     unit = rng.choice((1_000, 60 * SECOND // (end + 1)))
     return [
@@ -108,6 +110,12 @@ def _objects(model: str, rng: Random) -> Iterator[Operation]:
     every = (*fuzz_checker.SUBJECTS.values(), *fuzz_checker.EXTRA)
     name = _CALLS_LIKE.get(model, model)
     subject = rng.choice([it for it in every if it.model.partition(":")[0] == name])
+    if model == "bank":
+        ask, opening = subject.ask, ("open", ("x", "y", 2))
+        # The calls are numbered from 10.
+        subject = replace(
+            subject, ask=lambda rng, number: ask(rng, number) if number > 10 else opening
+        )
     revisions = rng.random() < 0.1
     for place, key in enumerate(rng.sample(_KEYS, rng.choice((0, 1, 2))) or [None]):
         history = fuzz_checker.random_history(
@@ -150,7 +158,7 @@ def _with_wrong_answer(operation: Operation, rng: Random) -> Operation:
 def _damaged(value: Any, rng: Random) -> Any:
     """An element is repeated, lost, moved or damaged, or the whole value is replaced."""
     if not isinstance(value, tuple) or not value or rng.random() < 0.1:
-        return rng.choice(_ODD if rng.random() < 0.3 else (value, None, rng.randrange(5)))
+        return rng.choice(_ODD if rng.random() < 0.3 else (value, None, rng.randint(-1, 4)))
     at = rng.randrange(len(value))
     before, it, after = value[:at], value[at], value[at + 1 :]
     changed = (*before, _damaged(it, rng), *after)

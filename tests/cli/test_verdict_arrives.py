@@ -192,6 +192,10 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
     assert len(workloads) > 1
 
 
+def test_no_time_to_recover_is_refused_and_not_blamed_on_the_system(tmp_path: Path) -> None:
+    assert harness(*RUN, "--recovery-timeout=0", cwd=tmp_path).returncode == ExitCode.USAGE
+
+
 def test_the_path_of_a_client_may_have_spaces(tmp_path: Path) -> None:
     path = tmp_path / "my client.py"
     path.write_text("class Mine:\n    def read(self, key): ...\n")
