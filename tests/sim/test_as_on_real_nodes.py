@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -26,6 +27,10 @@ STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}
 
 @pytest.fixture(autouse=True)
 def real(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    async def without_thread(function: Any, *arguments: Any) -> Any:
+        return function(*arguments)
+
+    monkeypatch.setattr(asyncio, "to_thread", without_thread)
     monkeypatch.setattr(PreparedRun, "simulated", False)
     monkeypatch.chdir(tmp_path)
 
