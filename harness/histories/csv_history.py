@@ -199,7 +199,7 @@ def _value(cell: str) -> Any:
     if cell[0] in "[(":
         try:
             return thaw(freeze(not_too_deep(ast.literal_eval(cell))))
-        except (ValueError, TypeError, SyntaxError, MemoryError):  # It may have a set, or bytes.
+        except (ValueError, TypeError, SyntaxError):  # It may have a set, or bytes.
             pass
     return cell
 

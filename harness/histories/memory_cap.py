@@ -50,10 +50,6 @@ def _figure(file: Path, name: str) -> int:
     return int(found[1])
 
 
-class _Full(BaseException):
-    """Ends the work. The readers' handlers for damaged data do not catch it."""
-
-
 @contextmanager
 def within_memory(path: Path, share: float = 0.8) -> Iterator[None]:
     """Stops the work on a history when it has used a share of the free memory.
@@ -72,7 +68,7 @@ def within_memory(path: Path, share: float = 0.8) -> Iterator[None]:
         free = free_bytes() + used if free is None else free
         if used > share * free:
             signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-            raise _Full
+            raise MemoryError
 
     main = threading.current_thread() is threading.main_thread()
     watches = main and signal.getsignal(signal.SIGVTALRM) in (signal.SIG_DFL, signal.SIG_IGN)
@@ -86,7 +82,7 @@ def within_memory(path: Path, share: float = 0.8) -> Iterator[None]:
             if watches:
                 signal.setitimer(signal.ITIMER_VIRTUAL, 0)
                 signal.signal(signal.SIGVTALRM, signal.SIG_IGN)
-    except (_Full, MemoryError):
+    except MemoryError:
         raise UsageError(
             f"{path}: the history is too large for the free memory. Give the harness more memory, "
             "or split the history by key."

@@ -55,7 +55,8 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
     call = Call(INIT, None, steps)
     init = Operation(index, first.process, call, Outcome.OK, first.start, first.start, steps)
     unwritten = rows.items() - written(step for it in transactions for step in steps_of(it))
-    return Assumed([init, *transactions], words, likely=bool(unwritten) and not empty)
+    likely = not empty and {*rows.values()} == {value for _, value in unwritten}
+    return Assumed([init, *transactions], words, likely)
 
 
 def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
@@ -87,7 +88,7 @@ def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value,
             began.setdefault((key, value), it.start)
             if it.outcome is Outcome.OK:
                 changed[key] = min(changed[key], it.end or 0)
-    early: dict[Value, Value] = {}
+    early: set[tuple[Value, Value]] = set()
     unexplained: dict[Value, list[Value]] = defaultdict(list)
     for it in transactions:
         for key, value in _reads([it]):
@@ -95,12 +96,13 @@ def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value,
                 unexplained[key].append(value)
                 own = (key, value) not in began or key in changed_keys(it.call)
                 if own and it.start <= changed[key]:
-                    early.setdefault(key, value)
+                    early.add((key, value))
     zero = [0] if any(0 in it for it in unexplained.values()) else []
-    usual = set() if empty else {*zero, *early.values()}
-    rows = {key: value for key, value in _reads(transactions) if value in usual}
-    rows |= early
-    rows |= {key: it for key, some in unexplained.items() for it in some[:1] if it in usual}
+    usual = set() if empty else {*zero, *(value for _, value in early)}
+    possible = (it for it in _reads(transactions) if it in early or it[1] in usual)
+    rows: dict[Value, Value] = {}
+    for key, value in sorted(possible, key=lambda it: (it in began, it not in early)):
+        rows.setdefault(key, value)
     return {key: it for key, it in rows.items() if None not in unexplained[key]}
 
 

@@ -83,6 +83,8 @@ def ending(request, tmp_path, monkeypatch):
         ("!x=7; x:7", SERIAL, 1, "aborted read"),
         ("!x=7; x:7 y:0", SERIAL, 1, "aborted read"),
         ("x:5 x=6; x:6 x=5", "strict-serializable", 3, "x held 5 at first"),
+        ("x:5 y:0 x=6; x=5", "strict-serializable", 3, "x held 5"),
+        ("x:1 x=2; x:0 x=1", SERIAL, 0, "kept serializable"),
         ("x:7 y:null; y=1", SERIAL, 3, "x held 7 at first"),
         ("x:[9]; x+1; x:[9,1]", SERIAL, 3, "x held [9] at first"),
         ("x+1; x:[1]; x:[1,9]", SERIAL, 1, "garbage"),
