@@ -92,13 +92,18 @@ class WriteOrderSearch:
     def _overlapping(self) -> _Pair | None:
         """Two successive chains of a key that the order does not separate."""
         graph, place = self._graph, self._place
+
+        def holds(pair: _Pair) -> bool:
+            return all(place[a] < place[b] for a, b in map(graph.ends, pair.edges()))
+
         while self._unchecked:
             key = next(reversed(self._unchecked))
             parts = sorted(self._chains[key], key=lambda it: place[graph.commit(it.first)])
             for first, second in pairwise(parts):
                 pair = _Pair(key, first, second)
                 self._effort += 1 + len(first.readers)
-                if any(place[a] >= place[b] for a, b in map(graph.ends, pair.edges())):
+                # A query that commits after a write may have taken its snapshot before it.
+                if not holds(pair) and (second.absent is None or not holds(pair.reversed())):
                     return pair
             del self._unchecked[key]
         return None

@@ -144,7 +144,7 @@ EVENT = json.dumps(EVENTS[0])
         (
             '{"process": 0, "type": "invoke", "f": "write", "value": ' + "[" * 1_000_000,
             "1:1",
-            "damaged JSON",
+            "nested deeper than 100",
         ),
     ],
 )
