@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from harness.agent.copies import with_moved_addresses
+from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets
 from harness.runtime.docker.compose_nodes import choose
@@ -82,10 +83,15 @@ def read(path: str) -> File:
         raise UsageError(f"{path}: no such file")
     ended = run([*command(), "-f", path, "config"], _READ_S)
     if ended.returncode != 0:
-        raise UsageError(f"{path}: {_last_lines(ended.stderr)}")
+        # Compose 1 is written in Python.
+        reason = TOO_DEEP if "RecursionError" in ended.stderr else _last_lines(ended.stderr)
+        raise UsageError(f"{path}: {reason}")
     import yaml
 
-    resolved: File = yaml.safe_load(ended.stdout)
+    try:
+        resolved: File = not_too_deep(yaml.safe_load(ended.stdout))
+    except RecursionError:
+        raise UsageError(f"{path}: {TOO_DEEP}") from None
     folder = re.sub(r"[^a-z0-9_-]", "", Path(path).resolve().parent.name.lower())
     return {"name": folder.lstrip("-_") or "harness"} | resolved
 

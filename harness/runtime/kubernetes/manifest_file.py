@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
 from harness.runtime.kubernetes.manifest_rewrite import is_statefulset
@@ -48,7 +49,10 @@ class Manifest:
             if _BAD_FILE.search(error.words):
                 raise UsageError(f"kubectl cannot use {path}: {error.words}") from None
             raise
-        return cls.of(path, list(_objects(output.decode())))
+        try:
+            return cls.of(path, not_too_deep(list(_objects(output.decode()))))
+        except RecursionError:
+            raise UsageError(f"{path}: {TOO_DEEP}") from None
 
     @classmethod
     def of(cls, path: str, objects: Sequence[Object]) -> Manifest:
