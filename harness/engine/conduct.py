@@ -9,13 +9,14 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from itertools import permutations
 from pathlib import Path
 from typing import Protocol
 
 from harness.core import findings
-from harness.core.cluster import Cluster, Provision, Runtime
+from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
 from harness.core.columns import FOREVER
-from harness.core.errors import EnvironmentFailure
+from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
 from harness.core.plan import Plan
 from harness.core.protocols import (
@@ -312,6 +313,10 @@ async def start(
             watch = group.create_task(_fail_if_server_exits(cluster))
             await await_ready(cluster, target, limit_s, note)
             watch.cancel()
+    if isinstance(network := getattr(cluster, "network", None), SeesConnections):
+        # A server that a fault has killed no longer shows how it reaches the others.
+        with suppress(HarnessError):  # A run without faults of links may have no firewall.
+            await network.is_direct([*permutations(cluster.nodes, 2)])
 
 
 async def _fail_if_server_exits(cluster: Cluster) -> None:
