@@ -34,7 +34,7 @@ group=/sys/fs/cgroup/cpu/system.slice/store.service
 cat $group/cpu.cfs_quota_us /proc/$(pgrep --exact etcd)/cgroup
 find /home /root /srv /tmp /var/tmp /dev/shm
 """
-BRIEF = ("--intensity", "brutal", "--time-limit", "4", "--seed", "1")
+BRIEF = ("--intensity", "brutal", "--time-limit", "12", "--seed", "1")
 
 
 @pytest.fixture(scope="module")
@@ -103,14 +103,27 @@ def test_stale_reads_are_reported(tmp_path: Path) -> None:
 
 
 @pytest.mark.soak
+@pytest.mark.parametrize("nemesis", ["kill", "pause"])
+def test_faults_of_another_unit_are_not_proven(tmp_path: Path, nemesis: str, lab: Lab) -> None:
+    options = ("--unit", "other", "--nemesis", nemesis, "--time-limit", "10", "--seed", "1")
+    with hosts.units(lab, {"other": IDLE}):
+        done = harness_process(*RUN, *HOSTS, *options, cwd=tmp_path)
+    assert done.returncode == ExitCode.INADEQUATE, done.stdout + done.stderr
+    assert not effective(tmp_path), done.stdout
+
+
+@pytest.mark.soak
 def test_the_start_limit_does_not_keep_the_unit_down(lab: Lab, tmp_path: Path) -> None:
-    """The limit counts starts in an hour here, so that the machine's speed does not matter."""
+    """The limit counts starts in an hour here, so that the machine's speed does not matter.
+
+    The unit is not the server that the clients call, so its kills prove nothing.
+    """
     limited = {"limited": f"[Unit]\nStartLimitIntervalSec=1h\n{IDLE}\nRestart=always"}
     options = ("--unit", "limited", "--nemesis", "kill:all", "--intensity", "brutal")
     with hosts.units(lab, limited):
         done = harness_process(*RUN, *HOSTS, *options, "--time-limit", "15", cwd=tmp_path)
-        assert_passed(done)
-        assert sum(it["bit"]["holds"] for it in faults_of(tmp_path)) > 5
+        assert done.returncode == ExitCode.INADEQUATE, done.stdout + done.stderr
+        assert sum(it["healed"]["holds"] for it in faults_of(tmp_path)) > 5
         assert {*on_each(lab, "systemctl is-active limited").values()} == {"active"}
 
 

@@ -90,7 +90,7 @@ def behind(jump: str, folder: Path, *arguments: str) -> tuple[int, str]:
 
 
 def test_a_correct_store_passes_behind_a_jump_host(jump: str, tmp_path: Path) -> None:
-    faults = ("--nemesis", "partition,kill", "--intensity", "brutal", "--time-limit", "4")
+    faults = ("--nemesis", "partition,kill", "--intensity", "brutal", "--time-limit", "10")
     code, output = behind(jump, tmp_path, *faults)
     assert code == 0 and "undone." in output, output
 
