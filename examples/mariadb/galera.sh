@@ -52,7 +52,8 @@ while :; do
     if [ "$step" = "$address" ]; then
         found=--wsrep-new-cluster
         rm -f data/gvwstate.dat
-        sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' data/grastate.dat 2>/dev/null
+        sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' data/grastate.dat 2>/dev/null &&
+            sync data/grastate.dat data
     fi
     mariadbd "$@" --wsrep-start-position="$position" $found &
     # A server that stays outside the cluster is stopped, so that a new cluster can be founded.
