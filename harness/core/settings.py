@@ -113,8 +113,11 @@ def has_settings(owner: object) -> bool:
 
 def without_secrets_of(arguments: Iterable[str], message: str) -> str:
     """Hides the passwords of URLs in a message that quotes the arguments of a command."""
+    # A URL that was taken for a path has only one slash.
     for argument in arguments:
-        if found := re.search(r"(?is)(?<=://).*(?::.*@|passw(?:or)?d=).*", argument):
+        if found := re.search(
+            r"(?is)(?:(?<=://)|(?<=:/)(?!/)).*(?::.*@|passw(?:or)?d=).*", argument
+        ):
             for quoted in (found[0], repr(found[0])[1:-1]):
                 message = message.replace(quoted, HIDDEN)
     return message

@@ -78,3 +78,11 @@ def test_no_output_and_no_file_has_a_part_of_the_password(seed, tmp_path, monkey
     files = {it.name: it.read_text() for it in tmp_path.rglob("*") if it.is_file()}
     assert {"plan.json", "report.html"} <= files.keys()
     assert MARK not in str((files, capsys.readouterr()))
+
+
+@pytest.mark.parametrize(
+    "before", [[], ["run"], ["run", "--nodes"], ["run", "--target"], ["replay"]]
+)
+def test_a_url_in_the_wrong_place_is_not_quoted(before, capsys):
+    assert main([*before, "postgresql://app:Qzx@\\Qzx/#@db/shop"]) == 2
+    assert MARK not in str(capsys.readouterr())

@@ -130,3 +130,10 @@ def test_in_netns_repeatable_read_of_postgresql_has_phantoms(tmp_path: Path) -> 
 def test_in_netns_galera_is_not_serializable(tmp_path: Path) -> None:
     code, check = run("MariaDB Galera", "serializable", tmp_path, *UNTIL_FOUND)
     assert code == 1, check
+
+
+@pytest.mark.soak
+def test_in_netns_the_example_of_postgresql_survives_a_power_loss(tmp_path: Path) -> None:
+    more = ("--nemesis", "power", "--time-limit", "10")
+    code, check = run("PostgreSQL 15", "serializable", tmp_path, *more)
+    assert code == 0, check
