@@ -17,10 +17,10 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
 from harness.core.reachability import spared_majority
 from harness.core.units import SECOND
-from harness.engine.clients import FAILURE_PAUSE_S, Worker
+from harness.engine.clients import POLL_S, Worker
 from harness.engine.injection import Injector
 
-EVERY_NS = SECOND // 5
+EVERY_S = 0.08
 """The longest time between two writes at a node that is about to return."""
 MOST = 16
 """How many of these writes may wait at one node, because each needs a connection."""
@@ -79,6 +79,10 @@ class LastWrites:
         ended_ns = self.injector.records[visit.fault].ended_ns
         return 0 if ended_ns is None else (self.worker.journal.now() - ended_ns) / SECOND
 
+    def _every_s(self, visit: _Visit) -> float:
+        """The time between writes grows after the fault, because a follower may refuse them all."""
+        return EVERY_S * max(1, 2 * self._undone_s(visit))
+
     def _is_over(self, visit: _Visit) -> bool:
         forbidden = self.injector.is_avoided(visit.node) or self.injector.only_reads(visit.node)
         returned = visit.answers >= ENOUGH or self._undone_s(visit) > RETURN_S
@@ -88,10 +92,11 @@ class LastWrites:
         waiting: set[asyncio.Task[None]] = set()
         while not self._is_over(visit):
             waiting = {it for it in waiting if not it.done()}
-            if self.worker.journal.now() - visit.called_ns >= EVERY_NS and len(waiting) < MOST:
+            quiet_s = (self.worker.journal.now() - visit.called_ns) / SECOND
+            if quiet_s >= self._every_s(visit) and len(waiting) < MOST:
                 visit.newest = self.tasks.create_task(self._write(visit))
                 waiting.add(visit.newest)
-            await asyncio.sleep(FAILURE_PAUSE_S)
+            await asyncio.sleep(POLL_S)
 
     async def _write(self, visit: _Visit) -> None:
         """Writes one key until the node answers, or another client has taken over."""
@@ -103,8 +108,7 @@ class LastWrites:
                 if is_answer(done.outcome, done.error):
                     visit.answers += undone_s > 0
                     return
-                # A follower may refuse all writes, so the pauses grow.
-                await asyncio.sleep(FAILURE_PAUSE_S * max(1, undone_s))
+                await asyncio.sleep(self._every_s(visit) / 2)
                 if visit.newest is not asyncio.current_task():
                     visit.spare.append(calls)
                     return
