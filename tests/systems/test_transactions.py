@@ -40,7 +40,7 @@ def run(
     else:
         need_file(*DEBIAN[name])
     (spec,) = (
-        it if faults else replace(it, time_limit_s=3)
+        it if faults else replace(it, time_limit_s=8)
         for it, _ in combinations(ROOT / SUITE)
         if described(it) == (database, asked) and bool(it.nemeses) == faults
     )
