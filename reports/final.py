@@ -9,6 +9,7 @@ import re
 import textwrap
 from pathlib import Path
 
+from harness.core.last_words import telling_line
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.verdict import IDLE, Verdict
@@ -175,8 +176,11 @@ def _logs(report: Report) -> list[str]:
     if report.outcome is not RunOutcome.COULD_NOT_RUN:
         return out
     for node, log in report.record.logs.items():
-        last = [line for line in log.splitlines() if line.strip()][-LOG_LINES:]
+        written = [line for line in log.splitlines() if line.strip()]
+        last = written[-LOG_LINES:]
         if last and re.search(rf"\b{re.escape(node)}\b", report.record.ending.sentence):
+            if (place := telling_line(written)) < len(written) - LOG_LINES:
+                last = [written[place], "…", *last]
             out += [f"  the log of {clean(node)} ends with"]
             out += [f"    {shorten(clean(line))}" for line in last]
     return [*out, ""] if out else out

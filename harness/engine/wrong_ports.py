@@ -10,6 +10,7 @@ from ipaddress import ip_address
 
 from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
+from harness.core.last_words import fatal_line, lines_since, quoted
 from harness.core.protocols import Target
 from harness.engine.process_watch import view_of
 
@@ -84,8 +85,11 @@ class _Ports:
                 if await self._accepts(node, port):  # A container may publish it as another port.
                     continue
                 advice = "Check the port in the client."
+                log = lines_since(self._cluster.home(node) / "log.txt", 0)
                 if hosts:
                     advice = "Let the server listen on the node's address, or on 0.0.0.0."
+                elif (fatal := fatal_line(log)) is not None:
+                    advice = f"{node} logged “{quoted(log[fatal])}”."
                 return (
                     f"the client calls {node} at {address}:{port}, but the server listens only on "
                     f"{_listed(found)}. {advice}"

@@ -20,17 +20,21 @@ pytestmark = pytest.mark.netns
 
 
 @pytest.mark.parametrize(
-    ("host", "port", "advice"),
-    [("0.0.0.0", 8001, "Check the port in the client"), ("127.0.0.1", 8000, "Let the server")],
+    ("host", "port", "log", "advice"),
+    [
+        ("0.0.0.0", 8001, "ready", "Check the port in the client"),
+        ("0.0.0.0", 8001, "FATAL: no API", "n1 logged “FATAL: no API”"),
+        ("127.0.0.1", 8000, "ready", "Let the server"),
+    ],
 )
-def test_both_addresses_are_named(tmp_path: Path, monkeypatch, host, port, advice) -> None:
+def test_both_addresses_are_named(tmp_path: Path, monkeypatch, host, port, log, advice) -> None:
     notes: asyncio.Queue[str] = asyncio.Queue()
     words = f":8000, but the server listens only on {host}:{port}. {advice}"
 
     class Target:
         def server(self, _: object) -> ServerSpec:
             program = f"import socket; socket.create_server({(host, port)}).accept()"
-            return ServerSpec((sys.executable, "-S", "-c", program))
+            return ServerSpec((sys.executable, "-Su", "-c", f"print({log!r}); {program}"))
 
         async def await_ready(self, cluster: Any, limit_s: float) -> None:
             cluster.address("n1", 8000)
