@@ -126,7 +126,8 @@ def test_a_suite_is_resumed(samples: Path) -> None:
     (before,) = then["failures"]
     # The runs of this suite are too short to pass, so one of them is listed as inconclusive.
     (failure,) = (it for it in answer["failures"] if it["kind"] != "inadequate")
-    assert (failure["kind"], failure["since"]) == (before["kind"], before["since"])
+    since = before.get("origin", before)["since"]  # The first release had no origin.
+    assert (failure["kind"], failure["since"]) == (before["kind"], since)
     assert failure["first"]["run"] == before["first"]["folder"]
     assert failure["found"] == 3
 
