@@ -1,4 +1,4 @@
-"""Tests what the harness does only on real nodes. It is told that simulated nodes are real."""
+"""Tests what the harness does only on real nodes. Simulated nodes stand in for them."""
 
 from __future__ import annotations
 
