@@ -81,7 +81,16 @@ def test_no_output_and_no_file_has_a_part_of_the_password(seed, tmp_path, monkey
 
 
 @pytest.mark.parametrize(
-    "before", [[], ["run"], ["run", "--nodes"], ["run", "--target"], ["replay"]]
+    "before",
+    [
+        ["check"],
+        ["check", "--json"],
+        [],
+        ["run"],
+        ["run", "--nodes"],
+        ["run", "--target"],
+        ["replay"],
+    ],
 )
 def test_a_url_in_the_wrong_place_is_not_quoted(before, capsys):
     assert main([*before, "postgresql://app:Qzx@\\Qzx/#@db/shop"]) == 2

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from random import Random
 
-from hypothesis import Phase, event, given, note, seed, settings
+from hypothesis import Phase, given, note, seed, settings
 from hypothesis import strategies as st
 
 from harness.checker.models.registry import MODELS
@@ -91,7 +91,6 @@ def assert_no_internal_error(
         words = arguments(Random(case))
         note(shlex.join(["harness", *words]))
         done = harness(*words, cwd=folder)
-        event("exit code", done.returncode)
         assert done.returncode != ExitCode.INTERNAL, done.stdout + done.stderr
         # A violation in another run or file has priority in the exit code.
         assert "Traceback" not in done.stderr

@@ -21,7 +21,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, Phase, assume, event, given, seed, settings
+from hypothesis import HealthCheck, Phase, assume, given, seed, settings
 from hypothesis import strategies as st
 
 from harness import reports
@@ -93,8 +93,6 @@ def follow(model: str, case: int, folder: Path) -> bool:
             record = judge(path, Choices(rng.choice((model, None)), promise=promise)).record
     except UsageError:
         return False
-    for kind in {it.kind for result in record.results for it in result.anomalies}:
-        event("anomaly", kind)
     _assert_views(record, folder)
     return True
 
