@@ -35,7 +35,7 @@ from harness.runs import plugins
 from harness.runs.live_check import InlineLiveChecker, LiveChecker, isolation_level, judged_live
 from harness.runs.permission import confirm_run
 from harness.runs.run_checks import run_checks
-from harness.runs.verdict import ending
+from harness.runs.verdict import ending, with_doubt
 from harness.runtime.disks import LISTING
 from harness.store.digest import digest
 from harness.store.layout import HISTORY
@@ -49,14 +49,21 @@ STOP_POLL_S = 0.1
 
 
 def run_once(
-    run: PreparedRun, out: Path, explain: Callable[[RunRecord], RunRecord] = lambda it: it
+    run: PreparedRun,
+    out: Path,
+    explain: Callable[[RunRecord], RunRecord] = lambda it: it,
+    doubt: Callable[[RunRecord], str] = lambda _: "",
 ) -> RunRecord:
     """Makes a run, shows it on the console, and writes its report.
 
     The verdict is stored and printed first. Then ``explain`` can add information to the record.
+    ``doubt`` can give a reason why a run without a violation is inconclusive.
     """
     with closing(Console()) as console:
         record = run_quietly(run, out, console)
+        if reason := doubt(record):
+            record = replace(record, ending=with_doubt(record.ending, reason))
+            save_judgement(record.folder, record.ending, record.results, record.digest)
         console(RunEnded(record.ending, record.results, record.folder))
         console.verdict(record)
         try:

@@ -103,6 +103,15 @@ def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
     return new
 
 
+def with_doubt(ended: Ending, reason: str) -> Ending:
+    """Adds a reason why a run tested too little. Only a pass changes its outcome."""
+    found = replace(ended.adequacy, reasons=(*ended.adequacy.reasons, reason))
+    if ended.outcome is RunOutcome.PASSED:
+        new = Ending.of(RunOutcome.INCONCLUSIVE, f"The run tested too little: {reason}", found)
+        return replace(new, remarks=ended.remarks)
+    return replace(ended, adequacy=found) if ended.outcome is RunOutcome.INCONCLUSIVE else ended
+
+
 _FAILED_TO_RUN = (RunOutcome.COULD_NOT_RUN, RunOutcome.WRONG_USAGE, RunOutcome.HARNESS_FAILED)
 
 

@@ -104,4 +104,6 @@ def test_a_replay_without_the_failover_is_inconclusive(
         monkeypatch, replay, bugs=(STALE["bug"],) if code else (), election_timeout_ms=election_ms
     )
     assert main(["replay", str(first.folder)]) == code
-    assert ("no failover during P1" in capsys.readouterr().out) is bool(code)
+    said = " ".join(capsys.readouterr().out.split())
+    assert ("no failover during P1" in said) is bool(code)
+    assert f"(exit code {code})" in said
