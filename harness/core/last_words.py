@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
 TAIL_BYTES = 1 << 17
@@ -35,7 +36,10 @@ _PANIC = re.compile(
     r"|Invariant failure|Segmentation fault|terminate called"
 )
 """Lines about a broken assumption of a program. It may survive them, for example in a thread."""
-_PANIC_HINTS = ("panic", "assert", "fatal", "fail", "sig", "trap", "sanitizer", "segm", "termina")
+_PANIC_HINTS = (
+    *("panic", "assert", "fatal", "check failed", "invariant", "trap: ", "sanitizer", "crashed"),
+    *("sigsegv", "sigbus", "sigill", "sigabrt", "segmentation", "terminate called"),
+)
 """Every line about a panic has one of these texts. Looking for them is much faster."""
 
 
@@ -85,7 +89,7 @@ def lines_since(log: Path, offset: int) -> list[str]:
 def crash_line(lines: Sequence[str]) -> int | None:
     """The index of the line that names an uncaught exception, a panic or a fatal signal."""
     for place, line in enumerate(lines):
-        if _FATAL.search(line) or (place >= len(lines) - NEAR and _FATAL_AT_THE_END.search(line)):
+        if _has(_FATAL, line) or (place >= len(lines) - NEAR and _has(_FATAL_AT_THE_END, line)):
             return place
     for place in range(max(1, len(lines) - AFTER_TRACEBACK), len(lines)):
         frames = lines[max(0, place - 2) : place]
@@ -95,6 +99,12 @@ def crash_line(lines: Sequence[str]) -> int | None:
     return None
 
 
+@lru_cache(maxsize=4096)  # A server that cannot start logs the same lines hundreds of times.
+def _has(pattern: re.Pattern[str], line: str) -> bool:
+    return pattern.search(line) is not None
+
+
+@lru_cache(maxsize=4096)
 def _is_panic(line: str) -> bool:
     lower = line.lower()
     return any(it in lower for it in _PANIC_HINTS) and any(
@@ -111,7 +121,7 @@ def fatal_line(lines: Sequence[str]) -> int | None:
     places = range(len(lines) - 1, -1, -1)
     if (panic := next((it for it in places if _is_panic(lines[it])), None)) is not None:
         return panic
-    fatal = {it: _NUMBERS.sub(r"\1", lines[it]) for it in places if _FATAL_LEVEL.search(lines[it])}
+    fatal = {it: _NUMBERS.sub(r"\1", lines[it]) for it in places if _has(_FATAL_LEVEL, lines[it])}
     counts = Counter(fatal.values())
     return next((place for place, text in fatal.items() if counts[text] <= ROUTINE), None)
 
@@ -124,8 +134,8 @@ def telling_line(lines: Sequence[str]) -> int:
     if (fatal := fatal_line(lines[-NEAR:])) is not None:
         return near[-1] + fatal
     found = (
-        *(it for it in near if _FATAL_LEVEL.search(lines[it])),
-        *(it for it in near[: NEAR // 6] if _ERROR_LEVEL.search(lines[it])),
+        *(it for it in near if _has(_FATAL_LEVEL, lines[it])),
+        *(it for it in near[: NEAR // 6] if _has(_ERROR_LEVEL, lines[it])),
         fatal_line(lines),  # The stacks of all threads may follow it.
     )
     return len(lines) - 1 if found[0] is None else found[0]
