@@ -39,10 +39,10 @@ MIN_OK_SHARE = 0.02
 """If a smaller share of the operations succeeds during faults, the run is inconclusive."""
 
 MIN_OK_DURING = 10
-"""With fewer successful operations during all faults together, the run is inconclusive."""
+"""With fewer answers during all faults together, the run is inconclusive."""
 
 FEW_OK, FEW_OK_SHARE = 30, 0.1
-"""Fewer successful operations during faults suffice only if they are this share of the calls."""
+"""Fewer answers during faults suffice only if they are this share of the calls."""
 
 MAX_UNREAD_SHARE = 0.1
 """If the final reads leave out a larger share of the keys, the run is inconclusive."""
@@ -65,6 +65,7 @@ def adequacy(record: RunRecord) -> Adequacy:
         during_faults: operations that began during a fault that took effect.
         ok_during: operations that began and succeeded during a fault that took effect. If there is
             no such fault, the others count.
+        answered_during: the same, with those that failed because of the state of their object.
         ok_after: operations that began after the last fault and succeeded.
         final_keys: keys with acknowledged changes that were to be read at the end.
         unread_keys: those of them that no node returned.
@@ -128,11 +129,11 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     # afterwards.
     if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in faults):
         # A script or a shrunk plan has only the calls that a violation needs.
-        is_whole = record.plan is None or record.plan.follows
-        needed = max(MIN_OK_DURING, min(FEW_OK, FEW_OK_SHARE * during)) if is_whole else 1
+        is_usual = (record.plan is None or record.plan.follows) and not spec.min_ok_during
+        needed = max(MIN_OK_DURING, min(FEW_OK, FEW_OK_SHARE * during)) if is_usual else 1
         if not ok:
             yield "no operation succeeded while a fault was in force"
-        elif ok < max(needed, MIN_OK_SHARE * during):
+        elif figures["answered_during"] < needed or ok < MIN_OK_SHARE * during:
             yield f"only {ok:,} of {during:,} operations succeeded while a fault was in force"
     if figures["ok_after"] < spec.min_ok_after:
         few_words = few(figures["ok_after"])
@@ -284,6 +285,8 @@ def _figures(record: RunRecord) -> dict[str, int]:
     figures["during_faults"] = len(called_within(operations, proven))
     ok = of_form(operations, lambda it: it.outcome is Outcome.OK and it.end is not None)
     figures["ok_during"] = _number_within(ok, proven or [span for _, span in spans])
+    answers = of_form(operations, lambda it: is_answer(it.outcome, it.error))
+    figures["answered_during"] = _number_within(answers, proven or [span for _, span in spans])
     healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
     figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
     final, unread = transaction_adequacy.final_keys(operations)

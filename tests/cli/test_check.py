@@ -362,7 +362,9 @@ def test_a_check_of_more_than_a_second_shows_its_progress(
 
 # -- runs -----------------------------------------------------------------------------------------
 
-PLAN = Plan(RunSpec(nemeses=("partition",), nodes=3), "netns", ("n1", "n2", "n3"), ())
+PLAN = Plan(
+    RunSpec(nemeses=("partition",), nodes=3, min_ok_during=1), "netns", ("n1", "n2", "n3"), ()
+)
 TOOK_EFFECT = Proof(True, "41 packets were dropped")
 UNDONE = Proof(True, "packets pass")
 
