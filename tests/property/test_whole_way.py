@@ -26,16 +26,18 @@ from hypothesis import strategies as st
 
 from harness import reports
 from harness.checker.checks.registry import TRACED, checks_for_promise
+from harness.checker.checks.results import anomaly
 from harness.checker.explain.causes import root_cause
 from harness.checker.models.registry import MODELS
 from harness.core.errors import UsageError
+from harness.core.findings import BUILT_IN
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
-from harness.core.verdict import LINEARIZABLE
+from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
 from harness.reports.console import Console
 from harness.runs import plugins
@@ -72,6 +74,19 @@ def test_every_view_shows_the_whole_verdict(model: str, tmp_path: Path) -> None:
         assume(follow(model, case, tmp_path))
 
     holds()
+
+
+@pytest.mark.parametrize("kind", sorted(BUILT_IN))
+def test_every_kind_of_anomaly_reaches_every_view(kind: str, tmp_path: Path) -> None:
+    """Random histories lack the rare kinds, and those that come from traces or live nodes."""
+    rng, record = Random(f"{kind}/{SEED}"), records.valid()
+    operations = record.history.operations[:40]
+    found = anomaly(kind, "n1 did <this>.", rng.sample(operations, rng.randint(2, 4)))
+    found = rng.choice((found, replace(found, operations=(), culprit=None)))
+    results = (CheckResult("check", Verdict.INVALID, found.sentence, (found,)),)
+    history = History(operations)
+    record = replace(record, folder=tmp_path, history=history, results=results, missing={})
+    _assert_views(replace(record, ending=ending(record, results)), tmp_path)
 
 
 def follow(model: str, case: int, folder: Path) -> bool:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING
 
-from harness.checker.checks.locks import LeaseCheck
+from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
 from harness.checker.checks.results import listed
 from harness.checker.explain.causes_of_losses import (
     ACCIDENT,
@@ -288,7 +288,7 @@ def _counter_in_memory(record: RunRecord, anomaly: Anomaly) -> str:
 
 def _expired_lock(record: RunRecord, anomaly: Anomaly) -> str:
     """Rule: a client lost its lock, but all fencing tokens are correct, as with leases."""
-    if anomaly.kind not in EXPIRED:
+    if anomaly.kind not in EXPIRED or not record.history.called().keys() <= FUNCTIONS:
         return ""
     if LeaseCheck().check(Evidence(record.history), Limits()).verdict is not Verdict.VALID:
         return ""

@@ -40,7 +40,7 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
     misses = [it for it in anomaly.cycle if it.kind.endswith("rw")]
     is_stale = len(misses) == 1 and ("realtime" in kinds or "process" in kinds)
     is_lost = bool(anomaly.transactions) and finding(anomaly.kind).severity is Severity.LOST
-    is_twice = anomaly.kind == findings.DUPLICATE_ELEMENTS
+    is_twice = bool(anomaly.transactions) and anomaly.kind == findings.DUPLICATE_ELEMENTS
     # Without nodes and faults there are no causes, and a recorded history can be very long.
     if record.plan is None or not (is_stale or is_lost or is_twice):
         return record, anomaly
