@@ -71,6 +71,8 @@ def _of_field(field: Field[Any]) -> dict[str, Any]:
     if field.name == "nodes":
         names = {"type": "array", "minItems": 1, "items": {"type": "string"}}
         found = {"anyOf": [{"type": "integer", **number}, names]}
+    elif field.name in ("sql", "sql_replica"):
+        found["pattern"] = r"^$|^[\w.+-]+://"
     elif option.choices:
         found = {"enum": list(option.choices)}
     elif field.name == "options":

@@ -27,7 +27,7 @@ NODES = ("n1", "n2", "n3")
 ETCD = EtcdTarget.programs[0]
 TARGET = EtcdTarget(TargetOptions())
 
-CHECKS = {"linearizable", "answered-alone", "order-hints", "liveness"}
+CHECKS = {"linearizable", "answered-alone", "order-hints", "liveness", "outages"}
 
 
 def need_etcd(runtime: str) -> None:
