@@ -124,10 +124,10 @@ class Outages:
 def _anomaly(outage: Outage, limit: str) -> Anomaly:
     words = str(outage) if outage.node else str(outage).capitalize()
     sentence = f"{words}. Without a fault in force, {limit}."
-    errors = Counter(it.error or "a late answer" for it in outage.calls).most_common(3)
+    errors = Counter(it.error for it in outage.calls if it.error).most_common(3)
     return Anomaly(
         findings.NO_SERVICE_AT_A_NODE if outage.node else findings.NO_SERVICE,
         sentence,
-        steps=(sentence, *(f"{count:,} × {error}" for error, count in errors)),
+        steps=(*(f"Clients got {count:,} × “{error}”." for error, count in errors), sentence),
         at_ns=outage.since,
     )
