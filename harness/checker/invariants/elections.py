@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from dataclasses import dataclass, field
 from itertools import takewhile
 
@@ -12,7 +11,7 @@ from harness.checker.invariants.node import NodeView
 from harness.core import findings
 
 UNSEEN_TERMS = 5
-"""This many elections of a node in a row are a violation if no other node has seen their terms.
+"""Elections in this many terms are a violation if no majority has seen these terms.
 
 A single one is no violation, because it can happen to a correct node: the node wins the pre-vote,
 and is cut off before its requests for votes arrive. In one of several thousand runs with corrupted
@@ -21,74 +20,83 @@ messages, this happened to a node three times in a row.
 
 
 @dataclass(slots=True)
+class _Election:
+    at_ns: int
+    candidate: str
+    term: int
+    majority: int
+    seen_by: set[str]
+    """The nodes that have had this term or a higher one since the election began."""
+
+
+@dataclass(slots=True)
 class PreVote(Invariant):
     """No node starts elections without a successful pre-vote (Ongaro 2014, section 9.6).
 
-    Without pre-votes, a node that is cut off increases its term again and again. When it
+    Without pre-votes, a minority that is cut off increases its term again and again. When it
     reconnects, its high term makes the leader step down, and the cluster loses time. With
     pre-votes, a node needs the consent of a majority for each new term. So several terms in a row
-    that no other node has seen are a violation.
+    that no majority has seen are a violation.
     """
 
     candidacies: int = 0
-    _unseen: dict[str, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
-    """Node → (term, time) of its latest candidacies in terms that no other node has seen."""
+    _unseen: dict[int, _Election] = field(default_factory=dict)
+    """Term → its first election, until a majority has seen the term."""
     _heard: list[tuple[int, str, int]] = field(default_factory=list)
     """(time, node, term) of each event that shows that a node has seen a term."""
 
     def entered(self, t: int, node: NodeView, term: int, role: object) -> None:
-        """Counts the elections that a node starts in terms that no other node has seen.
+        """Counts the terms with an election that no majority has seen.
 
-        Reports a violation if there are :data:`UNSEEN_TERMS` in a row. Called when a node becomes
+        Reports a violation if there are :data:`UNSEEN_TERMS` of them. Called when a node becomes
         follower, candidate or leader in a term.
         """
         self.checked += 1
         self.heard(t, node.name, term)
-        own = self._unseen[node.name]
         if role == "leader":
-            own.clear()
+            self._unseen = {n: it for n, it in self._unseen.items() if n > term}
         voters = node.configs[-1][1] if node.configs else tuple(self.nodes)
         if role != "candidate" or len(voters) == 1:
             return
         self.candidacies += 1
-        if self._seen_since(t, node.name, term):
+        election = _Election(t, node.name, term, len(voters) // 2 + 1, {node.name})
+        if term in self._unseen or self._may_be_seen(election):
             return
-        own.append((term, t))
-        if len(own) == UNSEEN_TERMS:
-            terms = listed([str(number) for number, _ in own])
-            sentence = (
-                f"{node.name} started elections in terms {terms} without a pre-vote: no other "
-                "node had seen these terms."
-            )
-            steps = tuple((at, f"{node.name} became candidate in term {n}") for n, at in own)
-            first_term, since = own[0]
+        self._unseen[term] = election
+        if len(self._unseen) == UNSEEN_TERMS:
+            found = [*self._unseen.values()]
+            names = listed(sorted({it.candidate for it in found}))
+            terms = listed([*map(str, sorted(self._unseen))])
             self.report(
                 findings.NO_PRE_VOTE,
-                sentence,
+                f"{names} started elections in terms {terms} without a pre-vote: no majority had "
+                "seen these terms.",
                 t,
                 node.name,
-                steps=steps,
-                unless=lambda: self._seen_since(since, node.name, first_term),
+                steps=tuple(
+                    (it.at_ns, f"{it.candidate} became candidate in term {it.term}") for it in found
+                ),
+                unless=lambda: any(map(self._may_be_seen, found)),
             )
 
-    def _seen_since(self, t: int, name: str, term: int) -> bool:
-        """Whether another node had this term or a higher one, at a time that may be after ``t``."""
-        recent = takewhile(lambda it: it[0] > t - self.uncertainty_ns, reversed(self._heard))
-        return any(other != name and seen >= term for _, other, seen in recent)
+    def _may_be_seen(self, election: _Election) -> bool:
+        """Whether a majority had the term or a higher one, at times that may be after its start."""
+        since = election.at_ns - self.uncertainty_ns
+        recent = takewhile(lambda it: it[0] > since, reversed(self._heard))
+        election.seen_by.update(name for _, name, term in recent if term >= election.term)
+        return len(election.seen_by) >= election.majority
 
     def heard(self, t: int, name: str, term: int) -> None:
-        """Notes that the node ``name`` has seen a term.
-
-        Elections that other nodes started in this term or an earlier one no longer count as unseen.
-        """
+        """Notes that the node ``name`` has seen a term, and thereby the earlier ones."""
         self._heard.append((t, name, term))
-        for other, own in self._unseen.items():
-            if other != name and own and term >= own[0][0]:
-                own[:] = [one for one in own if one[0] > term]
+        for election in [it for it in self._unseen.values() if it.term <= term]:
+            election.seen_by.add(name)
+            if len(election.seen_by) >= election.majority:
+                del self._unseen[election.term]
 
     def booted(self, t: int, node: NodeView, term: int) -> None:
         """Forgets a node's candidacies when its server starts, and notes the server's term."""
-        self._unseen[node.name].clear()
+        self._unseen = {n: it for n, it in self._unseen.items() if it.candidate != node.name}
         self.heard(t, node.name, term)
 
     def words(self) -> str:

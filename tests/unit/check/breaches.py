@@ -220,9 +220,18 @@ VIOLATIONS: dict[str, tuple[str, str, list[Line]]] = {
     ),
     "elections without a pre-vote": (
         "pre-vote",
-        "n3 started elections in terms 3, 4, 5, 6 and 7 without a pre-vote: no other node had "
+        "n3 started elections in terms 3, 4, 5, 6 and 7 without a pre-vote: no majority had "
         "seen these terms.",
         [role(50 + term, "n3", "candidate", term) for term in range(3, 8)],
+    ),
+    "a minority takes turns in elections without a pre-vote": (
+        "pre-vote",
+        "n2 and n3 started elections in terms 3, 4, 5, 6 and 7 without a pre-vote: no majority "
+        "had seen these terms.",
+        [
+            *(config(50, it, 4, "n1", "n2", "n3", "n4", "n5") for it in ("n2", "n3")),
+            *(role(50 + term, f"n{2 + term % 2}", "candidate", term) for term in range(3, 8)),
+        ],
     ),
     "no majority": (
         "majority-commit",

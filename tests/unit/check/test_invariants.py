@@ -145,6 +145,9 @@ CORRECT: dict[str, list[Line]] = {
         config(50, "n3", 4, "n3"),
         *(role(50 + term, "n3", "candidate", term) for term in range(3, 10)),
     ],
+    "a majority takes turns in elections": [
+        role(50 + term, f"n{2 + term % 2}", "candidate", term) for term in range(3, 20)
+    ],
     "an unknown kind of event": [{"t": 50, "node": "n1", "e": "weather", "wind": "north"}],
 }
 
