@@ -127,6 +127,7 @@ def test_a_history_without_a_named_model_is_judged(
         ),
         ([("append", 1), ("read", None, 1)], None, "a list is read as its elements or as text"),
         ([("acquire", None)], "fenced-lock", "a token is a whole number, not nil"),
+        ([("acquire", None, 1), ("acquire", None, True)], "fenced-lock", "number, not true"),
         ([("open", ("x",))], "bank", "a bank has no open [x]"),
         ([("cas", (1, 2))], "set", "event 0 is a 'cas', but model set has only: add, read"),
         ([("add", 1), ("remove", 1)], None, "event 2 is a 'remove', which the nearest model, set"),

@@ -294,7 +294,8 @@ def _classify(
     classes: list[int] = []
     actions: list[Action] = []
     shapes: list[Shape | None] = []
-    # The classes by outcome. The keys contain everything on which an action can depend.
+    # The classes by outcome. The keys contain everything on which an action can depend. This
+    # includes types, because Python takes True for 1.
     answered: dict[Hashable, int] = {}
     unanswered: dict[Hashable, int] = {}
     failed: dict[Hashable, int] = {}
@@ -303,11 +304,12 @@ def _classify(
         call = operation.call
         process = operation.process if by_process else -1
         if operation.outcome is ok:
-            ids, key = answered, (call.f, call.value, operation.result, process)
+            ids, answer = answered, operation.result
         elif operation.outcome is info:
-            ids, key = unanswered, (call.f, call.value, None, process)
+            ids, answer = unanswered, None
         else:
-            ids, key = failed, (call.f, call.value, operation.error, process)
+            ids, answer = failed, operation.error
+        key = (call.f, call.value, answer, process, type(call.value), type(answer))
         cls = ids.get(key)
         if cls is None:
             action = model.action(operation)
