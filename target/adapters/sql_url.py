@@ -54,7 +54,7 @@ class _Parts(NamedTuple):
             hosts, slash, database = place.partition("/")
             login = None if end < 0 else text[:end]
             parts = cls(login, hosts, slash + database, _parameters(query, driver))
-            is_place = "@" not in place and all(map(_HOST.fullmatch, hosts.split(",")))
+            is_place = not _may_have_password(parts) and all(map(_HOST.fullmatch, hosts.split(",")))
             if is_place and not any(_ends_login(*it, driver) for it in parts.parameters):
                 break
         # A password among the parameters may be the rest of the login's password, or the reverse.
@@ -76,6 +76,14 @@ def _parameters(query: str, driver: str) -> list[tuple[str, str]]:
         else:
             found.append((name, value))
     return found
+
+
+def _may_have_password(parts: _Parts) -> bool:
+    """Whether what looks like hosts and a database may still belong to the login."""
+    login = parts.login or ""
+    is_hidden = _VARIABLE.fullmatch(login.partition(":")[2])
+    has_colon = ":" in login + parts.hosts + parts.path
+    return "@" in parts.hosts or ("@" in parts.path and has_colon and not is_hidden)
 
 
 def _ends_login(name: str, value: str, driver: str) -> bool:

@@ -66,6 +66,13 @@ def test_a_url_whose_password_cannot_be_moved_is_refused(url):
     assert MARK.lower() not in str(raised.value).lower()
 
 
+@pytest.mark.parametrize("start", ["db", "app@db", "app:${SECRET}@db:5432"])
+def test_a_database_may_have_an_at_sign_that_cannot_end_a_password(start, monkeypatch):
+    monkeypatch.setenv("SECRET", MARK)
+    url = Url.parse(without_password(f"postgresql://{start}/shop@eu"))
+    assert (url.hosts[0].name, url.database) == ("db", "shop@eu")
+
+
 @pytest.mark.parametrize("seed", range(8))
 def test_no_output_and_no_file_has_a_part_of_the_password(seed, tmp_path, monkeypatch, capsys):
     def refuse(password, **others):
