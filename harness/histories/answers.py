@@ -19,7 +19,7 @@ from harness.histories.entry import Entry
 from harness.histories.field_names import Fields
 from harness.histories.function_names import usual_name
 from harness.histories.interpret import FINDS, WITHOUT_ARGUMENT
-from harness.histories.statuses import Status, is_error, status_of
+from harness.histories.statuses import Status, is_error, is_indefinite, status_of
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
@@ -164,14 +164,23 @@ def _errors(fields: Fields) -> Iterator[_Sign]:
 
 
 def _with_errors(stated: list[_Sign], errors: list[_Sign], *, reads: bool) -> list[_Sign]:
-    """Adds the errors to the outcome that other fields state. Their words never reverse it."""
+    """Adds the errors to the outcome that other fields state. Their words never reverse it.
+
+    An error can only cast doubt on a success, or show that a plain failure was a refusal.
+    """
+    failures = [word for it, word in stated if it in (Status.REFUSED, Status.FAILED, Status.ERROR)]
+    # A flag does not count, because HTTP clients set `ok` to false for every 404.
+    if reads and any(map(_is_word, failures)):
+        stated = [it for it in stated if it[0] is not Status.MISSING]
     outcome = min((it for it, _ in stated), key=lambda it: it.value, default=Status.OTHER)
+    if outcome is Status.OTHER:
+        return errors + stated
+    unsure = outcome is Status.SUCCESS or any(map(is_indefinite, failures))
     signs = []
     for status, word in errors:
-        if reads and status is Status.MISSING and outcome is not Status.OTHER:
+        if status is Status.SUCCESS or (reads and status is Status.MISSING):
             continue
-        contrary = outcome is Status.SUCCESS and status in (Status.MISSING, Status.REFUSED)
-        signs.append((Status.ERROR if contrary else status, word))
+        signs.append((Status.ERROR if unsure or status is Status.UNKNOWN else status, word))
     return signs + stated
 
 

@@ -166,7 +166,7 @@ def assemble(
         if note is not None:
             if note.conditional and f not in WITHOUT_ARGUMENT:
                 said = error or (None if last.value == call.value else last.value)
-                outcome = outcome_of_conditional(outcome, said)
+                outcome = outcome_of_conditional(said) if outcome is Outcome.OK else outcome
                 # The version was another one. This says nothing about the value.
                 error = "version mismatch" if error == MISMATCH else error
             noted[call.index or 0] = note if outcome is Outcome.OK else replace(note, answer=None)

@@ -62,6 +62,11 @@ def is_error(result: object) -> bool:
     return worded and status_of(result) is Status.ERROR
 
 
+def is_indefinite(status: object) -> bool:
+    """Whether a status is a time-out or a server error, after which any outcome is possible."""
+    return re.search(r"(?i)timed?.?out|deadline|^5\d\d\b", str(status)[:_LONGEST]) is not None
+
+
 @lru_cache(maxsize=10_000)
 def _status(text: str) -> Status | None:
     # Go writes most errors to JSON as {}.

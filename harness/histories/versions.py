@@ -100,18 +100,16 @@ def with_indexes_as_versions(entries: Sequence[Entry]) -> Sequence[Entry]:
     return [it if it.index is None else replace(it, version=it.index, index=None) for it in entries]
 
 
-def outcome_of_conditional(outcome: Outcome, answer: Value) -> Outcome:
-    """Corrects the outcome of a write that requires a version.
+def outcome_of_conditional(answer: Value) -> Outcome:
+    """The outcome of a write that requires a version, and whose completion is ``ok``.
 
-    Some clients record every answer as ``ok`` or ``fail``. The answers of MIT's key-value server
-    are ``ErrVersion``, which means that the write was refused, and ``ErrMaybe``, which means that
-    the outcome is unknown. It is also unknown what ``false`` means.
+    Some clients record every answer as ``ok``. The answers of MIT's key-value server are
+    ``ErrVersion``, which means that the write was refused, and ``ErrMaybe``, which means that the
+    outcome is unknown. It is also unknown what ``false`` means.
     """
-    unclear = answer is False and outcome is Outcome.OK
-    if unclear or (isinstance(answer, str) and _MAYBE.fullmatch(answer)):
+    if answer is False or (isinstance(answer, str) and _MAYBE.fullmatch(answer)):
         return Outcome.INFO
-    refused = isinstance(answer, str) and _REFUSED.fullmatch(answer)
-    return Outcome.FAIL if refused and outcome is Outcome.OK else outcome
+    return Outcome.FAIL if isinstance(answer, str) and _REFUSED.fullmatch(answer) else Outcome.OK
 
 
 def value_place(arguments: Sequence[tuple[str, Value]], reads: Sequence[Value]) -> int | None:

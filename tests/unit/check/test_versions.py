@@ -44,7 +44,7 @@ def write(value: Any, answer: Any) -> tuple[str, Any, Any]:
 
 
 REFUSED = {"type": "fail", "error": "ErrVersion"}
-MAYBE = {"type": "fail", "error": "ErrMaybe"}
+MAYBE = {"type": "ok", "error": "ErrMaybe"}
 RIGHT = {
     "MIT": [put("a", 0), get("a", 1), put("b", 0, **REFUSED), put("b", 1), get("b", 2)],
     "refused, recorded as ok": [put("a", 0), put("b", 0, error="ErrVersion"), get("a", 1)],
@@ -111,6 +111,13 @@ def test_correct_versions_pass(steps: list[Any], tmp_path: Path) -> None:
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
     assert not [it for it in record.history.warnings if "not judged" in it]
     assert {it.checker for it in record.results} == {"linearizable", "versions"}
+
+
+@pytest.mark.parametrize("error", ["ErrMaybe", "ErrVersion"])
+@pytest.mark.parametrize("type", ["fail", "info"])
+def test_an_error_does_not_change_the_outcome(type: str, error: str, tmp_path: Path) -> None:
+    record = judged(tmp_path, put("a", 0, type=type, error=error)).record
+    assert record.history.operations[0].outcome.value == type
 
 
 WRONG = {

@@ -111,6 +111,9 @@ def test_events_of_porcupine_are_joined_to_operations() -> None:
     [
         ({"status": "not_found"}, (Outcome.OK, None)),
         ({"err": "ErrNoKey", "value": ""}, (Outcome.OK, "")),
+        ({"ok": False, "status": 404}, (Outcome.OK, None)),
+        ({"status": "fail", "code": 404}, (Outcome.INFO, None)),
+        ({"status": "rejected", "value": None, "result": "not found"}, (Outcome.FAIL, None)),
         ({"err": "leader not found"}, (Outcome.INFO, None)),
     ],
 )
@@ -119,6 +122,20 @@ def test_a_read_of_a_missing_key_returned_nothing(
 ) -> None:
     (get,) = read({"client": 1, "op": "get", "key": "x", "start": 1, "end": 2} | fields).operations
     assert (get.outcome, get.result) == result
+
+
+@pytest.mark.parametrize(
+    ("status", "error", "outcome"),
+    [
+        ("timeout", "aborted", Outcome.INFO),
+        (503, "not found", Outcome.INFO),
+        ("rejected", "unknown", Outcome.FAIL),
+        ("error", "conflict", Outcome.FAIL),
+    ],
+)
+def test_an_error_does_not_reverse_the_status(status: object, error: str, outcome: Outcome) -> None:
+    record = {"op": "put", "value": 1, "start": 1, "end": 2, "status": status, "error": error}
+    assert read(record).operations[0].outcome is outcome
 
 
 def test_etcd_in_porcupine() -> None:
