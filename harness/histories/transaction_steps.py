@@ -51,6 +51,8 @@ def plain_step(item: Value) -> Value:
     match item:
         case (str(name), key, value):
             return _KINDS.get(name, name), key, value
+        case (str(name), key) if _KINDS.get(name) in (READ, DELETE):
+            return _KINDS[name], key, None
         case _:
             return item
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness.checker.checks.isolation import level_of_transactions
 from harness.checker.transactions.initial_rows import initial_rows
-from harness.checker.transactions.last_reads import RecordedIsolationCheck
+from harness.checker.transactions.last_reads import RecordedIsolationCheck, all_reads_failed
 from harness.checker.transactions.steps import model_of, require_lists
 from harness.core.columns import samples
 from harness.core.errors import UsageError
@@ -53,7 +53,7 @@ def judge_transactions(
     registers = model == RW_REGISTER and timed and {*history.called()} == {TXN}
     searchable = registers and given is None and promise in LEVELS
     of_elle = recorded.format.startswith(("edn", "json:")) or recorded.format == "json"
-    if searchable and (promise != LINEARIZABLE or not of_elle):
+    if searchable and (promise != LINEARIZABLE or not (of_elle or all_reads_failed(history))):
         return as_one_object(choices)
     level = level_of_transactions(promise)
     if model == LIST_APPEND:

@@ -112,6 +112,11 @@ def own_work(operations: Sequence[Operation], model: Model) -> Callable[[State],
 def _has_only_write(state: State, operations: Sequence[Operation], model: Model) -> bool:
     """Whether exactly one operation writes a state, or adds one of its parts."""
     parts: set[State] = {state, *state} if isinstance(state, tuple | frozenset) else {state}
+    if isinstance(state, str):
+        appended = {it.call.value for it in of_form(operations, lambda it: it.call.f == "append")}
+        pieces = [it for it in appended if str(it) in state]
+        if sum(len(str(it)) for it in pieces) >= len(state):  # Fewer may be in it by chance.
+            parts.update(pieces)
     if "txn" in model.functions:  # The parts are pairs of a register and its value.
         parts = {it for it in parts if isinstance(it, tuple) and it and it[-1]}
     else:

@@ -39,8 +39,9 @@ def initial_rows(history: History, result: CheckResult, *, lists: bool) -> Assum
     """The initial data that may explain the violations in ``result``. None if there is none."""
     if INIT in history.called() or history.sessions_only:
         return None
-    empty = any(answer in (None, ()) for _, answer in _reads(samples(history.operations)))
-    if empty and (lists or not _may_be_initial(history, result)):
+    nothing = (None, ()) if lists else (None,)
+    empty = any(answer in nothing for _, answer in _reads(samples(history.operations)))
+    if empty and not _may_be_initial(history, result, nothing):
         return None
     transactions = [*checked(history.operations)]
     rows = _beginnings(transactions) if lists else _values(transactions, empty=empty)
@@ -65,37 +66,44 @@ def _reads(transactions: Sequence[Operation]) -> Iterator[tuple[Value, Value]]:
         yield from rows_of(value) if name == SELECT else [(key, value)] * (name == READ)
 
 
-def _may_be_initial(history: History, result: CheckResult) -> bool:
+def _may_be_initial(history: History, result: CheckResult, nothing: Sequence[Value]) -> bool:
     """Whether a value was read but never written, and its key was not empty shortly before."""
     for anomaly in result.anomalies:
         if anomaly.kind == GARBAGE_READ:
             near = between(history.operations, "start", high=anomaly.at_ns or 0)[-_NEAR:]
-            return (anomaly.key, None) not in _reads(near)
+            return {(anomaly.key, it) for it in nothing}.isdisjoint(_reads(near))
     return GARBAGE_READ in result.figures
+
+
+def _first_commits(transactions: Sequence[Operation]) -> Mapping[Value, float]:
+    """When the first commit to each key ended. Infinite for all other keys."""
+    changed: dict[Value, float] = defaultdict(lambda: inf)
+    for it in successful(transactions):
+        for key, _ in written(steps_of(it)):
+            changed[key] = min(changed[key], it.end or 0)
+    return changed
 
 
 def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value, Value]:
     """The first value of each register that had one. ``empty``: whether some registers had none.
 
     A value counts if it was read before the first commit to its key. If it was written later, its
-    reader must have replaced it, as when a balance returns to its first value. If no register was
-    empty, these values and an unexplained 0 count for the other registers too.
+    reader or an earlier commit must have replaced it, as when a balance returns to its first value.
+    If no register was empty, these values and an unexplained 0 count for the other registers too.
     """
     began: dict[tuple[Value, Value], int] = {}
-    changed: dict[Value, float] = defaultdict(lambda: inf)
+    changed = _first_commits(transactions)
     for it in transactions:
-        for key, value in written(steps_of(it)):
-            began.setdefault((key, value), it.start)
-            if it.outcome is Outcome.OK:
-                changed[key] = min(changed[key], it.end or 0)
+        for row in written(steps_of(it)):
+            began.setdefault(row, it.start)
     early: set[tuple[Value, Value]] = set()
     unexplained: dict[Value, list[Value]] = defaultdict(list)
     for it in transactions:
         for key, value in _reads([it]):
             if (it.end or 0) < began.get((key, value), inf):
                 unexplained[key].append(value)
-                own = (key, value) not in began or key in changed_keys(it.call)
-                if own and it.start <= changed[key]:
+                replaced = changed[key] <= began.get((key, value), inf)
+                if (replaced or key in changed_keys(it.call)) and it.start <= changed[key]:
                     early.add((key, value))
     zero = [0] if any(0 in it for it in unexplained.values()) else []
     usual = set() if empty else {*zero, *(value for _, value in early)}
@@ -107,15 +115,21 @@ def _values(transactions: Sequence[Operation], *, empty: bool) -> Mapping[Value,
 
 
 def _beginnings(transactions: Sequence[Operation]) -> Mapping[Value, Value]:
-    """The elements that were never appended, if all reads of each list begin with the same ones."""
+    """The elements that were never appended, if all reads of each list begin with the same ones.
+
+    If only some lists have such elements, one of them must have been read before its first commit.
+    """
     appended = written(step for it in transactions for step in steps_of(it))
 
     def unwritten(key: Value, elements: Iterable[Value]) -> tuple[Value, ...]:
         return tuple(takewhile(lambda it: (key, it) not in appended, elements))
 
     found = [(key, unwritten(key, list_of(answer))) for key, answer in _reads(transactions)]
-    rows = dict(found)
-    return rows if len(found) > 1 and all(it and it == rows[key] for key, it in found) else {}
+    rows, changed = dict(found), _first_commits(transactions)
+    if len(found) < 2 or any(it != rows[key] for key, it in found):
+        return {}
+    early = (rows[key] for it in transactions for key, _ in _reads([it]) if it.start < changed[key])
+    return {key: it for key, it in rows.items() if it} if all(rows.values()) or any(early) else {}
 
 
 def _without(beginnings: Mapping[Value, Value], transaction: Operation) -> Operation:

@@ -27,7 +27,7 @@ from harness.core.gc_control import gc_disabled
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.steps import only_reads
+from harness.core.steps import READING, as_steps, only_reads
 from harness.core.transactions import LIST_APPEND, READ, TXN, Step
 from harness.core.units import SECOND
 from harness.core.values import Value, show
@@ -47,6 +47,8 @@ class RecordedIsolationCheck:
         result = plain_result(
             check_isolation(history, self.name, limits=limits, model=model, repeats=self.repeats)
         )
+        if result.verdict is Verdict.VALID and all_reads_failed(history):
+            return replace(result, verdict=Verdict.UNKNOWN, reason="no read succeeded")
         if (
             result.verdict is Verdict.INVALID
             or result.strength is None
@@ -55,10 +57,12 @@ class RecordedIsolationCheck:
         ):
             return result
         with gc_disabled():
-            keys = _suspects(history.operations, lists=model == LIST_APPEND)
-            gaps = [*_Ending(history, lists=model == LIST_APPEND).gaps(keys)] if keys else []
+            lists = model == LIST_APPEND
+            reordered = lists and any(name.startswith("G0") for name in result.figures)
+            keys = _suspects(history.operations, lists=lists, reordered=reordered)
+            gaps = [*_Ending(history, lists=lists).gaps(keys)] if keys else []
         if lost := [it for it in gaps if it.proven]:
-            shown = lost[0].anomaly(lists=model == LIST_APPEND)
+            shown = lost[0].anomaly(lists=lists)
             count = counted(len(lost), str(findings.finding(shown.kind)))
             return replace(
                 result,
@@ -77,6 +81,13 @@ class RecordedIsolationCheck:
             )
             return replace(result, verdict=Verdict.UNKNOWN, reason=words)
         return result
+
+
+def all_reads_failed(history: History) -> bool:
+    """Whether there are transactions with reads, but none of them committed."""
+    forms = samples(history.operations)
+    outcomes = {it.outcome for it in forms for f, _, _ in as_steps(it.call.value) if f in READING}
+    return bool(outcomes) and Outcome.OK not in outcomes
 
 
 _Access = tuple[Operation, Step]
@@ -108,6 +119,14 @@ class _Key:
 
     writes: list[_Access] = field(default_factory=list)
     reads: list[_Access] = field(default_factory=list)
+    settled: bool = True
+    """Whether no commit followed the last read. Otherwise, a stale read is no sign of a loss."""
+
+    def until_last_read(self) -> _Key:
+        """The key without the commits that ended after its last read began."""
+        until = self.reads[-1][0].start if self.reads else inf
+        writes = [it for it in self.writes if it[0].end is None or it[0].end < until]
+        return _Key(writes, self.reads, settled=len(writes) == len(self.writes))
 
     def last(self) -> Sequence[_Access]:
         """The reads that began after the last commit."""
@@ -121,17 +140,26 @@ class _Key:
         others = [it for it in self.writes if it[0].outcome is Outcome.OK and it[1][2] not in read]
         if lists:
             newest = max((it.start for it in seen), default=-inf)
-            yield from ((it, (it[0].end or 0) < newest) for it in others)
+            # If any read has the element, the last ones are only older versions of the list.
+            longest = {*max((list_of(step[2]) for _, step in self.reads), key=len)}
+            for writer, step in others:
+                overtaken = (writer.end or 0) < newest and step[2] not in longest
+                if overtaken or self.settled:
+                    yield (writer, step), overtaken
         elif others and all(it.end is not None and it.end < others[-1][0].start for it in seen):
             yield others[-1], False
 
 
-def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]:
-    """The keys whose very last read lacks an earlier commit."""
+def _suspects(operations: Sequence[Operation], *, lists: bool, reordered: bool) -> Sequence[_Key]:
+    """The keys whose very last read lacks an earlier commit.
+
+    The core selects only keys that were read after their last commit. This is not enough if writes
+    were ``reordered`` against real time, because a later append may have replaced an earlier one.
+    """
     wanted: set[Value] | None = None
     if any(it.call.key is not None for it in samples(operations)):
         operations = [*checked(operations)]
-    elif isinstance(operations, Columns) and operations.rows.has_transactions:
+    elif isinstance(operations, Columns) and operations.rows.has_transactions and not reordered:
         names, rows = operations.rows.behind_at_end()
         wanted, operations = {*names}, operations.view(rows)
     keys: dict[Value, _Key] = defaultdict(_Key)
@@ -143,7 +171,8 @@ def _suspects(operations: Sequence[Operation], *, lists: bool) -> Sequence[_Key]
                 keys[step[1]].writes.append((it, step))
             elif step[0] == READ and it.outcome is Outcome.OK:
                 keys[step[1]].reads.append((it, step))
-    return [it for it in keys.values() if it.last() and any(it.lacking(it.reads[-1:], lists=lists))]
+    found = (it.until_last_read() if lists else it for it in keys.values())
+    return [it for it in found if it.last() and any(it.lacking(it.reads[-1:], lists=lists))]
 
 
 class _Ending:

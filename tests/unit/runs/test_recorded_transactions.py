@@ -69,7 +69,19 @@ def ending(request, tmp_path, monkeypatch):
         ("x+1; x:null; x:null; x:[1]", SI, 0, "stale read"),
         ("y+1; y:null; ?x+1; !x+2; x:null; x:null y:[1]", SI, 0, "stale read"),
         ("y=1; y:null; ?x=1; x=2; x:1; x:1 y:1", SI, 0, "stale read"),
+        ("x+1; x+2; x:[2]; x+3", SERIAL, 1, "1 lost element"),
+        ("x+1; x:[] x+2; x:[2] x+3", RC, 1, "1 lost element"),
+        ("x+1; x+2; x:[1]; x:[1]; x+3", SERIAL, 0, "stale read"),
+        ("x+1; x+2 x:[2]", RC, 0, "against real time"),
+        ("x+1; x+2; x:[2,1]; x+3; x:[2]; x+4", SERIAL, 0, "against real time"),
+        ("x=1; ?x:null; !x:null", None, 4, "no read succeeded"),
+        ("x+1; x+2; x:[2,1]; x+3; x:[2]", SERIAL, 4, "is behind"),
         # Rows had values at first.
+        ("x:[] x=[1]; x:[1] y:[]", SERIAL, 0, "kept strict"),
+        ("x:10; x=11; x=10", "strict-serializable", 3, "x held 10"),
+        ("x:10; x=11; !x=10; x:11", SERIAL, 3, "x held 10"),
+        ("x:[9] y:null; x+1 y+1; x:[9,1] y:[1]", SERIAL, 3, "x held [9] at first"),
+        ("x+1 y+1; x:[9,1] y:[1]", SERIAL, 1, "garbage"),
         ("x:10 y:20 x=11; x:11 y:20", SERIAL, 0, "strict serializable in 2 committed"),
         ("1@x:0 y:0 x=1; 1@x:1 x=0; 1@x:0", "strict-serializable", 0, "kept strict"),
         ("x=1; x:0; x:1", SERIAL, 0, "stale read"),
@@ -140,6 +152,7 @@ def test_calls_of_reads_need_no_nil(ending):
     for it in records[::2]:
         it["value"][0] = it["value"][0][:2]
     assert "circular read" in ending(records).sentence
+    assert "circular read" in ending(it | {"value": [7, it["value"]]} for it in records).sentence
 
 
 def test_only_completions(ending):
@@ -207,6 +220,7 @@ def test_a_successful_read_stays_successful(ending):
         [("read", [5]), ("add", 5)],
         [("read", [5]), ("append", 5)],
         [("read", "ab"), ("append", "ab")],
+        [("read", "a.b."), ("append", "a."), ("append", "b.")],
     ],
 )
 def test_a_read_before_the_only_write_does_not_pass(pairs, ending):
