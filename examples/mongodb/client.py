@@ -23,7 +23,9 @@ class Store:
     def set_up_cluster(self) -> None:
         members = [{"_id": i, "host": str(it)} for i, it in enumerate(self.node.seeds(27017))]
         fast = {"electionTimeoutMillis": 1000, "heartbeatIntervalMillis": 250}
-        self.admin.command("replSetInitiate", {"_id": "rs0", "members": members, "settings": fast})
+        config = {"_id": "rs0", "members": members, "settings": fast}
+        # A call that timed out is repeated, but may have worked. Error 23 is AlreadyInitialized.
+        self.admin.command("replSetInitiate", config, allowable_errors=[23])
 
     def read(self, key: str) -> Any:
         return (self.keys.find_one({"_id": key}) or {}).get("value")

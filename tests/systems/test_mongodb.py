@@ -67,7 +67,7 @@ def test_in_netns_writes_to_the_primary_alone_are_lost(mongodb, tmp_path):
     more = ("--runtime", "netns", "--time-limit", "10", "--test-count", "6")
     code, output = run([*documented("weak.py"), *more], mongodb, tmp_path)
     assert code == 1 and LOST.search(output), output
-    page = next(tmp_path.glob("runs/*/*/report.html")).read_text()
+    page = (tmp_path / "runs/latest/report.html").read_text()
     assert "<code>w=1</code>" in page and "<code>MongoDB 8.0" in page
 
 
