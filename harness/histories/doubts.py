@@ -22,6 +22,7 @@ from harness.histories.edn import Text
 from harness.histories.function_names import usual_name, with_known_functions
 from harness.histories.other_fields import own_reads, with_key
 from harness.histories.statuses import is_error
+from harness.histories.versions import outcome_of_conditional
 
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
 """Matches the name of a field that says when a value expires."""
@@ -47,6 +48,10 @@ class Doubt(NamedTuple):
     model: str | None = None
 
 
+def _is_failed_maybe(it: Operation) -> bool:
+    return it.outcome is Outcome.FAIL and outcome_of_conditional(it.error) is Outcome.INFO
+
+
 def doubts(
     text: Text, format: str, history: History, read: Callable[[Text], History]
 ) -> Iterator[Doubt]:
@@ -57,6 +62,16 @@ def doubts(
         with suppress(FormatError):  # Then this is no possible reading.
             yield Doubt(assumption, advice, read(Text(content, text.path)))
 
+    if any(map(_is_failed_maybe, samples(history.operations))):
+        unknown = tuple(
+            replace(it, outcome=Outcome.INFO, end=None) if _is_failed_maybe(it) else it
+            for it in history.operations
+        )
+        yield Doubt(
+            "the writes that failed with ErrMaybe had no effect",
+            "Record them as info.",
+            replace(history, operations=unknown),
+        )
     if history.untied is not None:
         tied = "events with equal times happened in the order of their lines"
         yield Doubt(tied, "If they did, remove the times.", history.untied)

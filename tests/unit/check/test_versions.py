@@ -120,6 +120,11 @@ def test_an_error_does_not_change_the_outcome(type: str, error: str, tmp_path: P
     assert record.history.operations[0].outcome.value == type
 
 
+def test_a_write_that_failed_maybe_is_not_blamed(tmp_path: Path) -> None:
+    steps = put("a", 0), put("b", 1, type="fail", error="ErrMaybe"), get("b", 2)
+    assert judged(tmp_path, *steps).record.ending.exit_code == 3
+
+
 WRONG = {
     "two puts on version 0": ([put("a", 0), put("b", 0), get("b", 2)], "both replaced version 0"),
     "two puts that must create the object": (
