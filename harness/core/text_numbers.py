@@ -24,7 +24,7 @@ Notation: TypeAlias = Literal["number", "text"]
 
 WARNING = 'numbers were written and read in different types (5 and "5"): they count as equal'
 _NEED_NUMBERS = frozenset({"increment", "inc", "acquire"})
-_NUMBER = re.compile(r"-?(?:0|[1-9]\d{0,17})(?:\.\d{1,15})?")
+_NUMBER = re.compile(r"-?(?:0|[1-9]\d{0,38})(?:\.\d{1,15})?")
 
 
 def notation(value: Value) -> Notation | None:
@@ -46,7 +46,7 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
     """Gives the results of a history the notation of its arguments, if all results differ from it.
 
     The history stays as it is if only some results differ, or if fewer than ``least`` different
-    results do. It also stays if values are appended to a text, because the text ``"12"`` can be two
+    numbers do. It also stays if values are appended to a text, because the text ``"12"`` can be two
     elements. Counters and fencing tokens are always numbers.
     """
     if not _NEED_NUMBERS.isdisjoint(history.called()):
@@ -69,7 +69,7 @@ def with_equal_numbers(history: History, least: int = 1) -> History:
         for old, new in zip(history.operations, operations, strict=True)
         if old.result != new.result
     }
-    if not changed or len(changed) < least:
+    if not changed or _count_numbers(changed) < least:
         return history
     warnings = (*history.warnings, WARNING)
     return replace(history, operations=operations, warnings=warnings)
@@ -83,7 +83,7 @@ def with_equal_steps(history: History, least: int = 1) -> History:
     wanted, found = next(arguments, None), next(results, None)
     if wanted is None or found in (None, wanted) or found in arguments or wanted in results:
         return history
-    if len({*filter(notation, _answers(history.operations))}) < least:
+    if _count_numbers(_answers(history.operations)) < least:
         return history
 
     def step(item: Value) -> Value:
@@ -99,6 +99,13 @@ def with_equal_steps(history: History, least: int = 1) -> History:
         for it in history.operations
     ]
     return replace(history, operations=operations, warnings=(*history.warnings, WARNING))
+
+
+def _count_numbers(results: Iterable[Value]) -> int:
+    """The number of different results with numbers, or of their elements if these are more."""
+    different = {*filter(notation, results)}
+    elements = {it for one in different if isinstance(one, tuple) for it in filter(notation, one)}
+    return max(len(different), len(elements))
 
 
 def _answers(transactions: Iterable[Operation]) -> Iterator[Value]:

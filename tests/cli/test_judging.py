@@ -91,6 +91,7 @@ WROTE = ("write", 3)
         ),
         ([("write", 5), ("read", None, "5"), ("read", None, 5)], 1, 'read "5" from key k, but "5"'),
         ([("write", None), ("read", None, "nil")], 1, 'read "nil" from key k'),
+        ([("write", 2**64 - 1), ("read", None, str(2**64 - 1))], 0, "legal order"),
         # One id was given twice.
         ([("generate", None, 1), ("generate", None, 1)], 1, "the id 1"),
         # The history has no reads, no writes, no successful operation, or no operation.

@@ -299,6 +299,7 @@ def _classify(
     answered: dict[Hashable, int] = {}
     unanswered: dict[Hashable, int] = {}
     failed: dict[Hashable, int] = {}
+    answer: Hashable
     ok, info, by_process = Outcome.OK, Outcome.INFO, model.by_process
     for operation in operations:
         call = operation.call
@@ -309,7 +310,14 @@ def _classify(
             ids, answer = unanswered, None
         else:
             ids, answer = failed, operation.error
-        key = (call.f, call.value, answer, process, type(call.value), type(answer))
+        key: tuple[object, ...] = (
+            call.f,
+            call.value,
+            answer,
+            process,
+            type(call.value),
+            type(answer),
+        )
         cls = ids.get(key)
         if cls is None:
             action = model.action(operation)
