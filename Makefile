@@ -93,8 +93,11 @@ $(VENV)/.installed: pyproject.toml | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable .
 	touch $@
 
+# The Rust part is compiled while pip installs the rest.
 $(VENV)/.installed-dev: pyproject.toml | $(BIN)/pip
-	$(BIN)/pip install --quiet --editable '.[dev]'
+	rm -rf $(VENV)/native
+	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native & \
+	    $(BIN)/pip install --quiet --editable '.[dev]'; status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
-	-$(MAKE) native
+	-$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl
 	touch $@

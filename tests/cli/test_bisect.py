@@ -242,7 +242,7 @@ def test_paths_lead_to_the_files_of_the_commit(tmp_path: Path, monkeypatch) -> N
         file.touch()
     spec = RunSpec(
         server=f".venv/python server.py '--config={home}/db/a b.toml' {{peers:7000}} /bin/sh /x/db",
-        compose="/ci/work/shop/db/compose.yml",
+        compose="/builds/shop/db/compose.yml",
         client=f"{home}/client.py:Shop",
         plugins=("new.py", f"{home}/db/new.py", "../client.py"),
     )

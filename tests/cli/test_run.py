@@ -77,7 +77,7 @@ def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_pat
     assert "BROKEN" in page and "local-read-leader" in page
     assert "<failure" in (folder / "junit.xml").read_text()
     for name in ("report.html", "junit.xml"):
-        assert "The load was stopped early" in (folder / name).read_text(), name
+        assert "The load was stopped early" in " ".join((folder / name).read_text().split()), name
     again = harness("check", str(folder), "--json", cwd=tmp_path)
     assert again.returncode == 1
     assert last_json(again)["checkers"]["linearizable"]["verdict"] == "invalid"

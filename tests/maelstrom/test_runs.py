@@ -24,11 +24,13 @@ ECHO = textwrap.dedent(DOCS[DOCS.index("    import json") : DOCS.index("    harn
 """The node program of the first example in the documentation."""
 
 
-def run(folder: Path, node: str, workload: str, nemesis: str, seconds: int) -> tuple[str, str]:
+def run(
+    folder: Path, node: str, workload: str, nemesis: str, seconds: int, *more: str
+) -> tuple[str, str]:
     """Runs the harness with a node program. Returns the verdict and the printed text."""
     done = harness(
         *("run", "--maelstrom", node, "--workload", workload, "--nemesis", nemesis),
-        *("--time-limit", str(seconds), "--seed", "1", "--json"),
+        *("--time-limit", str(seconds), "--seed", "1", "--json", *more),
         cwd=folder,
     )
     assert not list(folder.glob("runs/*/*/crash.txt"))
@@ -87,7 +89,9 @@ def test_violations_of_the_protocol_are_blamed_on_the_node(
     assert before in ECHO
     wrong = f"    if '4' in str(body.get('echo')):\n        {fault}\n"
     program.write_text(ECHO.replace(before, wrong + before))
-    found, output = run(tmp_path, f"python3 {shlex.quote(str(program))}", "echo", "none", 1)
+    # Nodes that have ended never recover, so a long wait would show nothing more.
+    more = ["--recovery-timeout=5"] * (verdict == "invalid")
+    found, output = run(tmp_path, f"python3 {shlex.quote(str(program))}", "echo", "none", 1, *more)
     assert found == verdict, output
     assert words in " ".join(output.split())
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 
-def mainly(runtime: str, *values: str) -> list[Any]:
-    """Parameters for both runtimes, each after ``values``. The other runtime is for ``soak``."""
+def mainly(runtime: str | None, *values: str) -> list[Any]:
+    """Parameters for both runtimes, each after ``values``. All but ``runtime`` are for ``soak``."""
     return [
         pytest.param(
             *values, it, marks=[getattr(pytest.mark, it), *[pytest.mark.soak] * (it != runtime)]

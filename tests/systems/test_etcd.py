@@ -16,7 +16,7 @@ from harness.core.values import Value
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
 from harness.target.adapters.etcd import EtcdTarget
-from tests.cli.commands import RUNTIMES, harness, last_json, need
+from tests.cli.commands import harness, last_json, need
 from tests.conformance.conftest import until
 from tests.packages import need_file
 from tests.systems.runtimes import mainly
@@ -66,7 +66,7 @@ def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     assert set(last_json(again)["checkers"]) == CHECKS
 
 
-@pytest.mark.parametrize("runtime", RUNTIMES)
+@pytest.mark.parametrize("runtime", mainly("docker"))
 def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
     runtime: str, tmp_path: Path
 ) -> None:

@@ -27,7 +27,7 @@ FILES = {
 
 
 @pytest.mark.parametrize(
-    ("name", "runtime"), [*mainly("docker", "redis-sentinel"), *mainly("netns", "zookeeper-sync")]
+    ("name", "runtime"), [*mainly(None, "redis-sentinel"), *mainly("netns", "zookeeper-sync")]
 )
 def test_a_defect_and_its_control(name: str, runtime: str, tmp_path: Path) -> None:
     need(runtime)
