@@ -57,16 +57,19 @@ class Extras:
     operations: int = 0
     missing: dict[str, str] = field(default_factory=dict)
 
-    def attempt(self, name: str, make: Callable[[], T], otherwise: U) -> T | U:
+    def attempt(
+        self, name: str, make: Callable[[], T], otherwise: U, *, budgeted: bool = True
+    ) -> T | U:
         """Returns ``make()``, or ``otherwise`` if it fails, exceeds its budget, or did so before.
 
-        ``name`` is a noun without an article, such as ``likely cause``.
+        ``name`` is a noun without an article, such as ``likely cause``. An extra that is not
+        ``budgeted`` must limit itself.
         """
         if name in self.missing:
             return otherwise
         watch = _Watch(self.limits, 1 + self.operations / OPERATIONS)
         try:
-            return watch.run(make)
+            return watch.run(make) if budgeted else make()
         except _Stopped:
             if not watch.exceeded:
                 raise  # It is meant for an enclosing extra.

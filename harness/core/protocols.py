@@ -690,6 +690,8 @@ class Evidence:
     """The isolation level that the database was asked for."""
     clocks: Mapping[str, MachineClock] = field(default_factory=dict)
     """The clock of each node that ran on another machine."""
+    on_violation: Callable[[CheckResult], None] | None = None
+    """A check can pass a proven violation to this before it explains it, so that it is stored."""
 
 
 class Checker(Protocol):

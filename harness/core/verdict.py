@@ -79,6 +79,12 @@ class Played:
     repeated: bool | None
     sentence: str
 
+    @classmethod
+    def impossible(cls, why: str) -> Played:
+        """The result for a script that could not be played."""
+        first_line = why.partition("\n")[0].rstrip(".")
+        return cls(None, f"The harness could not play the script: {first_line}.")
+
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:

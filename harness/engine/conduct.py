@@ -177,8 +177,8 @@ async def conduct(
     )
     async with (
         run.runtime.provision(request) as cluster,
-        _in_control(cluster),
-        _releasing(cluster, target),
+        in_control(cluster),
+        releasing(cluster, target),
     ):
         await start(cluster, target, plan.spec.ready_timeout_s, journal.note)
         if isinstance(target, ChecksClient):
@@ -235,8 +235,7 @@ async def conduct(
                     await observer
             recording.duration_ns = journal.now()
             journal.phase("tear-down")
-            if not isinstance(target, ExternalContainers):
-                await shielded(_stop(cluster))
+            await stop_servers(cluster, target)
     return recording
 
 
@@ -264,7 +263,7 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
 
 
 @asynccontextmanager
-async def _in_control(cluster: Cluster) -> AsyncIterator[None]:
+async def in_control(cluster: Cluster) -> AsyncIterator[None]:
     """Ends the block with an EnvironmentFailure if the harness loses control of a node."""
     if not isinstance(cluster, CanBeLost):
         yield
@@ -278,7 +277,8 @@ async def _in_control(cluster: Cluster) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def _releasing(cluster: Cluster, target: Target) -> AsyncIterator[None]:
+async def releasing(cluster: Cluster, target: Target | None) -> AsyncIterator[None]:
+    """Releases the resources of the target after the block."""
     try:
         yield
     finally:
@@ -406,12 +406,16 @@ async def _sample(cluster: Cluster, target: Target, journal: Journal) -> None:
         await asyncio.sleep(SAMPLE_PERIOD_S)
 
 
-async def _stop(cluster: Cluster) -> None:
-    """Stops servers with SIGTERM, so that their logs and traces are complete."""
+async def stop_servers(cluster: Cluster, target: Target) -> None:
+    """Stops the harness's own servers with SIGTERM, so that their logs and traces are complete."""
 
     async def stop(node: str) -> None:
         with suppress(EnvironmentFailure, OSError, TimeoutError):
             await cluster.processes.resume(node)
             await cluster.processes.stop(node, 2.0)
 
-    await asyncio.gather(*(stop(node) for node in cluster.nodes))
+    async def stop_all() -> None:
+        await asyncio.gather(*map(stop, cluster.nodes))
+
+    if not isinstance(target, ExternalContainers):
+        await shielded(stop_all())

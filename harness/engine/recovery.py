@@ -51,6 +51,8 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
         excuse = f"{' '.join(active)} could not be undone" if active else None
         if supervised and not excuse:
             excuse = await supervised.disturbance()
+        if not limit_s and not excuse:
+            excuse = "--recovery-timeout 0 left no time for an answer"
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
         return await _no_recovery(injector, limit_s, words)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import secrets
 import shutil
-import signal
 import threading
 import traceback
 from collections.abc import Callable, Sequence
@@ -27,11 +26,12 @@ from harness.core.machine_clocks import READINGS, REMOTE_TRACE
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
-from harness.core.verdict import CheckResult
+from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
 from harness.runs import plugins
+from harness.runs.interruptible import Interruptible
 from harness.runs.live_check import InlineLiveChecker, LiveChecker, isolation_level, judged_live
 from harness.runs.permission import confirm_run
 from harness.runs.run_checks import run_checks
@@ -44,8 +44,6 @@ from harness.store.run import RunFolder, save_judgement
 
 KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS)
 """Files of a node that are kept. The others are listed in files.txt and removed."""
-
-STOP_POLL_S = 0.1
 
 
 def run_once(
@@ -104,7 +102,7 @@ def run_quietly(
     try:
         observer(RunStarted(plan, folder.path))
         with Alarm() as alarm:
-            conducted = _conduct(run, folder, observer, alarm, stop)
+            conducted = _conduct(run, folder, observer, Interruptible(alarm, stop))
             tidy_homes(folder.nodes)
         if stop is not None and stop.is_set():
             raise KeyboardInterrupt
@@ -120,7 +118,7 @@ def run_blocking(run: PreparedRun, out: Path) -> RunRecord:
     """Like :func:`run_quietly`, but also works in a thread that already runs an event loop."""
 
     def make(stop: threading.Event | None = None) -> RunRecord:
-        return _with_played_scripts(run, run_quietly(run, out, stop=stop))
+        return _with_played_scripts(run, run_quietly(run, out, stop=stop), stop)
 
     if not _has_running_loop():
         return make()
@@ -133,14 +131,14 @@ def run_blocking(run: PreparedRun, out: Path) -> RunRecord:
             stop.set()  # Ctrl-C and time limits interrupt only this thread.
 
 
-def _with_played_scripts(run: PreparedRun, record: RunRecord) -> RunRecord:
+def _with_played_scripts(
+    run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
+) -> RunRecord:
     if not any(it.transactions for result in record.results for it in result.anomalies):
         return record
     from harness.runs.play_scripts import with_played_scripts  # Most runs start sooner without it.
 
-    return record.extras.attempt(
-        "trial of the scripts", lambda: with_played_scripts(run, record), record
-    )
+    return with_played_scripts(run, record, stop)
 
 
 def _has_running_loop() -> bool:
@@ -152,37 +150,12 @@ def _has_running_loop() -> bool:
 
 
 def _conduct(
-    prepared: PreparedRun,
-    folder: RunFolder,
-    observer: Subscriber,
-    alarm: Alarm,
-    stop: threading.Event | None,
+    prepared: PreparedRun, folder: RunFolder, observer: Subscriber, loop: Interruptible
 ) -> Recording:
     """Runs the engine, and returns what it recorded."""
     done = Recording()
 
     async def run() -> None:
-        # SIGTERM and Ctrl-C cancel the task, so that faults are undone and data is saved. asyncio
-        # itself would answer a second Ctrl-C with an exception, even in the middle of the clean-up.
-        task = asyncio.current_task()
-        assert task is not None
-
-        def interrupt() -> None:
-            done.interrupted = True
-            task.cancel()
-
-        def poll(stop: threading.Event) -> None:
-            # Other threads cannot wake the event loop of a simulation.
-            if stop.is_set():
-                interrupt()
-            else:
-                task.get_loop().call_later(STOP_POLL_S, poll, stop)
-
-        alarm.cancels_this_task()
-        if stop is not None:
-            poll(stop)
-        for number in handled:
-            asyncio.get_running_loop().add_signal_handler(number, interrupt)
         watch = _watch(prepared, folder)
         await conduct(
             prepared,
@@ -197,27 +170,15 @@ def _conduct(
             watch=watch,
         )
 
-    # A handler that was set on purpose stays, for example in the worker processes of many runs.
-    usual = (signal.SIG_DFL, signal.default_int_handler)
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
-    handled = [number for number, handler in before.items() if handler in usual]
-    if threading.current_thread() is not threading.main_thread():
-        handled = []  # Python handles signals only in the main thread
+    runtime = prepared.runtime
     try:
-        runtime = prepared.runtime
-        own = runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None
-        with asyncio.Runner(loop_factory=own) as runner:
-            runner.run(run())
-    except (KeyboardInterrupt, asyncio.CancelledError) as error:
-        done.error, done.interrupted = error, True
-    except HarnessError as error:
+        loop.run(run, runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None)
+    except (KeyboardInterrupt, asyncio.CancelledError, HarnessError) as error:
         done.error = error
     except Exception as error:
         done.error = error
         (folder.path / "crash.txt").write_text(traceback.format_exc())
-    finally:
-        for number in handled:  # asyncio has replaced the handlers
-            signal.signal(number, before[number])
+    done.interrupted = loop.interrupted
     folder.finish(done.duration_ns)
     return done
 
@@ -244,13 +205,22 @@ def _judge(
     observer(PhaseBegan(done.duration_ns, "check"))
     record = load_run(folder.path)
     results: list[CheckResult] = []
+    unexplained: dict[str, CheckResult] = {}
+
+    def store(result: CheckResult) -> None:
+        unexplained[result.checker] = result
+        known = [*results, result, *done.results]
+        save_judgement(folder.path, ending(record, known, done.error), known)
 
     def keep(result: CheckResult) -> None:
+        # A check that fails in its explanation has still proven the violation.
+        proven = unexplained.pop(result.checker, result)
+        result = result if result.verdict is Verdict.INVALID else proven
         results.append(result)
         observer(Checked(done.duration_ns, result))
 
     if done.origin_ns is not None:
-        evidence = load_evidence(folder.path, record)
+        evidence = replace(load_evidence(folder.path, record), on_violation=store)
         try:
             further = unplanned(folder.meta.checkers, evidence)
             run_checks([*map(plugins.checker, checkers), *further], evidence, Limits(), keep)
@@ -261,7 +231,7 @@ def _judge(
         except Exception as error:
             done.error = error
             (folder.path / "crash.txt").write_text(traceback.format_exc())
-    results += done.results
+    results += [*unexplained.values(), *done.results]
     return replace(
         record,
         results=tuple(results),

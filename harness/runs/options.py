@@ -66,8 +66,6 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
     spec = with_defaults(RunSpec(**values), values.keys())
     if not spec.time_limit_s:
         raise UsageError("--time-limit must be more than 0")
-    if not spec.recovery_timeout_s:
-        raise UsageError("--recovery-timeout must be more than 0")
     if spec.election_timeout_ms and len(spec.election_timeout_ms) not in (2, spec.nodes):
         raise UsageError(
             "--election-timeout takes a range (two numbers), or one number for each of the "

@@ -24,8 +24,8 @@ async def play(script: Script, database: Database, cluster: Cluster, deadline: f
         async with AsyncExitStack() as clients, asyncio.timeout_at(deadline):
             difference = await player.difference(clients)
     except (SqlError, Failed, UsageError, TimeoutError) as error:
-        why = "the time was over" if isinstance(error, TimeoutError) else str(error).rstrip(".")
-        return Played(None, f"The harness could not play the script: {why}.")
+        why = "the time was over" if isinstance(error, TimeoutError) else str(error)
+        return Played.impossible(why)
     finally:
         await shielded(player.clean_up())
     result = f"did not repeat: {difference}" if difference else "repeated"

@@ -29,6 +29,7 @@ READ = ("txn", "[[:r 3 nil]]")
 HISTORIES = {
     "twice": (APPEND, (*READ, "[[:r 3 [7 7]]]")),
     "late": (APPEND, (*READ, "[[:r 3 []]]"), (*READ, "[[:r 3 [7]]]")),
+    "texts": (APPEND, ("txn", *["[[:append 3 8]]"] * 2), (*READ, '[[:r 3 ["7" "8"]]]')),
     "stale": (("write", "1", "1"), ("write", "2", "2"), ("read", "nil", "1")),
 }
 BROKEN = {
@@ -64,6 +65,10 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         )
         (tmp_path / name).write_text("".join(lines))
     return tmp_path
+
+
+def test_one_list_of_texts_shows_that_numbers_are_stored_as_text(folder: Path) -> None:
+    assert harness("check", "texts", cwd=folder).returncode == 0
 
 
 def test_an_element_that_is_read_twice_gets_its_whole_report(folder: Path) -> None:
@@ -142,6 +147,27 @@ def test_ctrl_c_in_the_report_keeps_the_verdict(
     assert load_run(folder / "runs/latest").ending.exit_code is ExitCode.VIOLATION
 
 
+@pytest.mark.parametrize(
+    ("options", "part"),
+    [
+        ("", "transactions.minimize.Shrinker.shrunk"),
+        ("--workload register --bug local-read-follower", "explain.violation.shrink"),
+    ],
+)
+def test_a_violation_is_stored_before_it_is_shrunk(options, part, folder, monkeypatch):
+    stored = []
+
+    def interrupt(*_):
+        (path,) = folder.glob("runs/*-*/2*")
+        stored.append(load_run(path).ending.exit_code)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(f"harness.checker.{part}", interrupt)
+    run = (it for it in RUN if not (options and it.startswith(("--txn", "--bug"))))
+    done = harness(*run, *options.split(), cwd=folder)
+    assert (done.returncode, stored) == (1, [ExitCode.VIOLATION]), done.stdout + done.stderr
+
+
 def test_the_library_survives_a_check_and_a_full_disk(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -192,8 +218,9 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
     assert len(workloads) > 1
 
 
-def test_no_time_to_recover_is_refused_and_not_blamed_on_the_system(tmp_path: Path) -> None:
-    assert harness(*RUN, "--recovery-timeout=0", cwd=tmp_path).returncode == ExitCode.USAGE
+def test_no_time_to_recover_is_not_blamed_on_the_system(tmp_path: Path) -> None:
+    result = run(out=tmp_path, runtime="sim", nemesis="none", time_limit=1, recovery_timeout=0)
+    assert result.ending.exit_code is ExitCode.UNKNOWN
 
 
 def test_the_path_of_a_client_may_have_spaces(tmp_path: Path) -> None:

@@ -61,6 +61,7 @@ def test_read_committed_is_not_serializable(tmp_path: Path) -> None:
     levels = ("--isolation", "read-committed", "--promise", "serializable")
     done = harness_process(*SQL, URL, *levels, "--nemesis", "pause", cwd=tmp_path)
     assert done.returncode == ExitCode.VIOLATION, done.stdout
+    assert "The harness played the script" in done.stdout
 
 
 @pytest.mark.usefixtures("start_command")

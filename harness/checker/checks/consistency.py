@@ -59,6 +59,7 @@ class LinearizabilityCheck:
             orders=False,
             explain=self.explain,
             losses=losses if self.name == LINEARIZABLE else None,
+            on_violation=evidence.on_violation,
         )
         result = plain_result(proven)
         if self.name != LINEARIZABLE and len(proven.witness) != result.figures["keys"]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from harness.checker.checks.linearizability import explaining
@@ -50,6 +50,7 @@ def check_isolation(
     model: str | None = None,
     asked: str = "",
     repeats: bool = False,
+    on_violation: Callable[[CheckResult], None] | None = None,
 ) -> Isolation:
     """Checks whether transactions satisfy an isolation level, and which levels they do satisfy.
 
@@ -62,12 +63,14 @@ def check_isolation(
         model: ``list-append`` or ``rw-register``. Needed only if no transaction writes.
         asked: the level that the database was asked for, which the result's ``reason`` names.
         repeats: whether a register may get the same value twice. Levels may then stay unknown.
+        on_violation: gets a violation before it is shrunk and explained.
 
     Raises:
         UsageError: the level is unknown, the history has other operations, or a value was written
             twice.
     """
     from harness.checker.transactions.analysis import analyse  # Most commands do not need it.
+    from harness.checker.transactions.explain import only_named
     from harness.checker.transactions.levels import NEED_TIMES
     from harness.checker.transactions.result import result_of
 
@@ -87,6 +90,11 @@ def check_isolation(
     if history.completions_only:
         known = {name: it for name, it in analysis.levels.items() if name not in NEED_TIMES}
         analysis = replace(analysis, levels=known)
+    first = next((it for it in analysis.violations if it.breaks(promise)), None)
+    if on_violation and first:
+        bare = only_named(first)
+        reason, figures = bare.sentence.removesuffix("."), {"asked": asked or promise}
+        on_violation(CheckResult(promise, Verdict.INVALID, reason, (bare,), figures))
     return result_of(analysis, promise, history, asked, explaining(limits))
 
 
@@ -98,6 +106,12 @@ class IsolationCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs :func:`check_isolation`."""
-        history, model, asked = evidence.history, evidence.model, evidence.isolation
-        found = check_isolation(history, self.name, limits=limits, model=model, asked=asked)
+        found = check_isolation(
+            evidence.history,
+            self.name,
+            limits=limits,
+            model=evidence.model,
+            asked=evidence.isolation,
+            on_violation=evidence.on_violation,
+        )
         return plain_result(found)

@@ -33,6 +33,7 @@ from harness.core.verdict import (
     Strength,
     Verdict,
     gravity,
+    plain_result,
 )
 
 if TYPE_CHECKING:
@@ -117,6 +118,7 @@ def check(
     orders: bool = True,
     explain: bool = True,
     losses: Callable[[Sequence[Value]], Sequence[Anomaly]] | None = None,
+    on_violation: Callable[[CheckResult], None] | None = None,
 ) -> Linearizability:
     """Checks whether each object has a legal order of its operations that respects real time.
 
@@ -141,6 +143,7 @@ def check(
             violated key, and only names it. Ignored for a weaker promise.
         losses: finds the losses of the keys without a known legal order. They become the first
             anomalies. Only for the promise ``linearizable``.
+        on_violation: gets a violation of the promise ``linearizable`` before it is explained.
 
     Raises:
         UsageError: the model or the level is unknown, the model does not have one of the
@@ -162,8 +165,12 @@ def check(
     explain = explain or promise != LINEARIZABLE
     judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
-    if not explain and (bare := _unexplained(judged)):
-        return replace(_result(history, model, judged, bare, took, 0), history=history, model=model)
+    if promise == LINEARIZABLE and (bare := _unexplained(judged)):
+        result = _result(history, model, judged, bare, took, 0)
+        if not explain:
+            return replace(result, history=history, model=model)
+        if on_violation:
+            on_violation(plain_result(result))
     limits = explaining(limits)
     extras = Extras(limits, len(history))
     anomalies, partial, stale = _explained(judged, model, extras, timed=history.timed)

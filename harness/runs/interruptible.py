@@ -1,0 +1,69 @@
+"""Runs asyncio work so that it can clean up after Ctrl-C, SIGTERM or the time limit of a test."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from harness.core.alarm import Alarm
+
+STOP_POLL_S = 0.1
+
+
+@dataclass(slots=True)
+class Interruptible:
+    """Turns each request to stop into a cancellation. Another thread can set ``stop``."""
+
+    alarm: Alarm
+    stop: threading.Event | None = None
+    interrupted: bool = False
+
+    def run(
+        self,
+        work: Callable[[], Awaitable[object]],
+        new_loop: Callable[[], asyncio.AbstractEventLoop] | None = None,
+    ) -> None:
+        """Runs ``work`` in a new event loop, until it ends or is interrupted."""
+        # A handler that was set on purpose stays, for example in the worker processes of many runs.
+        usual = (signal.SIG_DFL, signal.default_int_handler)
+        before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+        handled = [number for number, handler in before.items() if handler in usual]
+        if threading.current_thread() is not threading.main_thread():
+            handled = []  # Python handles signals only in the main thread
+        try:
+            with asyncio.Runner(loop_factory=new_loop) as runner:
+                runner.run(self._listening(work, handled))
+        except (KeyboardInterrupt, asyncio.CancelledError):
+            self.interrupted = True
+            raise
+        finally:
+            for number in handled:  # asyncio has replaced the handlers
+                signal.signal(number, before[number])
+
+    async def _listening(
+        self, work: Callable[[], Awaitable[object]], signals: list[signal.Signals]
+    ) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+
+        def interrupt() -> None:
+            self.interrupted = True
+            task.cancel()
+
+        def poll(stop: threading.Event) -> None:
+            # Other threads cannot wake the event loop of a simulation.
+            if stop.is_set():
+                interrupt()
+            else:
+                task.get_loop().call_later(STOP_POLL_S, poll, stop)
+
+        self.alarm.cancels_this_task()
+        if self.stop is not None:
+            poll(self.stop)
+        # asyncio itself would answer a second Ctrl-C with an exception, even during the clean-up.
+        for number in signals:
+            task.get_loop().add_signal_handler(number, interrupt)
+        await work()
