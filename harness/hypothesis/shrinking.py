@@ -123,7 +123,7 @@ class Shrinker:
     def _fails(self, scenario: Scenario, scratch: Path) -> bool:
         plan = plan_of(_without_idle_start(scenario), self._system)
         plan = replace(plan, shrunk_from=path_words(self._first.folder))
-        record = run_blocking(prepare_again(plan), scratch)
+        record = run_blocking(prepare_again(plan), scratch, plays_scripts=False)
         if record.interrupted:
             raise KeyboardInterrupt
         if self._has_failed(record):

@@ -114,11 +114,12 @@ def run_quietly(
     return record
 
 
-def run_blocking(run: PreparedRun, out: Path) -> RunRecord:
+def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> RunRecord:
     """Like :func:`run_quietly`, but also works in a thread that already runs an event loop."""
 
     def make(stop: threading.Event | None = None) -> RunRecord:
-        return _with_played_scripts(run, run_quietly(run, out, stop=stop), stop)
+        record = run_quietly(run, out, stop=stop)
+        return _with_played_scripts(run, record, stop) if plays_scripts else record
 
     if not _has_running_loop():
         return make()

@@ -106,7 +106,9 @@ def test_an_assertion_of_the_user_is_shrunk(tmp_path):
 
 
 def test_a_time_limit_during_shrinking_keeps_the_story(tmp_path, runs, monkeypatch):
-    monkeypatch.setattr("harness.hypothesis.shrinking.run_blocking", lambda *_: pytest.fail("late"))
+    monkeypatch.setattr(
+        "harness.hypothesis.shrinking.run_blocking", lambda *_, **__: pytest.fail("late")
+    )
 
     @FEW
     @given(scenarios(faults=["partition"]))
