@@ -21,9 +21,9 @@ from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.runs.execute import run_quietly
 from harness.runs.explain.inquiry import MOMENTS, Inquiry, store
-from harness.runs.prepare import prepare
-from harness.runs.seeded_bugs import MIXES, cells
-from harness.runs.shrink import first_violation
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.shrink import first_violation
+from harness.runs.series.seeded_bugs import MIXES, cells
 from harness.target.bugs import BUGS
 
 FIRST_SEEDS = {

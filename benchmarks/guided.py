@@ -24,12 +24,12 @@ import click
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.runs.guided import GuidedSearch
-from harness.runs.job import GuidedJob, Job
-from harness.runs.prepare import prepare
-from harness.runs.seeded_bugs import MIXES
-from harness.runs.swarm import swarm
-from harness.runs.worker_pool import cores
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.guided import GuidedSearch
+from harness.runs.search.swarm import swarm
+from harness.runs.series.job import GuidedJob, Job
+from harness.runs.series.seeded_bugs import MIXES
+from harness.runs.series.worker_pool import cores
 
 METHODS = ("swarm", "guided", "blind")
 """``blind`` is the guided search without any states. It shows how much the states help."""

@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from harness.core.plan import RunSpec
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.target.raft.core import Raft
 from harness.target.raft.messages import Append, AppendReply, Message
 from harness.target.raft.ready import LEADER, Ready

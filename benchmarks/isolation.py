@@ -19,7 +19,7 @@ from typing import NamedTuple
 from harness.core.isolation import level_words
 from harness.core.plan import RunSpec
 from harness.reports.words import outcome, spec_command
-from harness.runs.config import combinations
+from harness.runs.plan.config import combinations
 from harness.store import load_run
 from harness.store.failures import RUNS, spec_of
 from harness.store.results import FILE

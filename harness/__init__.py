@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from harness.checker import check
     from harness.core.errors import EnvironmentFailure, Failed, UsageError
     from harness.library import Result, cluster, run
-    from harness.target.adapters.client_node import Node
-    from harness.target.adapters.custom import CustomTarget as Target
+    from harness.target.adapters.custom.client_node import Node
+    from harness.target.adapters.custom.target import CustomTarget as Target
 
 __all__ = [
     "EnvironmentFailure",
@@ -36,9 +36,9 @@ _PLACES = {
     "check": "harness.checker",
     "EnvironmentFailure": "harness.core.errors",
     "Failed": "harness.core.errors",
-    "Node": "harness.target.adapters.client_node",
+    "Node": "harness.target.adapters.custom.client_node",
     "Result": "harness.library",
-    "Target": "harness.target.adapters.custom",
+    "Target": "harness.target.adapters.custom.target",
     "UsageError": "harness.core.errors",
     "cluster": "harness.library",
     "run": "harness.library",

@@ -20,13 +20,13 @@ from harness.core.protocols import FaultContext, HasLeader, Target
 from harness.core.simulation import OwnsEventLoop
 from harness.engine import start
 from harness.nemesis.faults import until
-from harness.runs import plugins
 from harness.runs.permission import confirm
-from harness.runs.prepare import prepare_system
-from harness.runs.requirements import check_runtime
-from harness.target.adapters.client_node import Node
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import prepare_system
+from harness.runs.plan.requirements import check_runtime
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.user_client import MISTAKES, Instance
 from harness.target.adapters.readiness import POLL_S, STATUS_S
-from harness.target.adapters.user_client import MISTAKES, Instance
 
 T = TypeVar("T")
 

@@ -123,7 +123,7 @@ class Runs:
 
     def _chosen(self, options: Mapping[str, Any]) -> dict[str, Any]:
         from harness.core.errors import UsageError
-        from harness.runs.config import FILE, SYSTEMS, default_file, with_file
+        from harness.runs.plan.config import FILE, SYSTEMS, default_file, with_file
 
         try:
             project = with_file(self._options)
@@ -164,7 +164,7 @@ def _of_one_run(options: Mapping[str, Any]) -> dict[str, Any]:
 @pytest.fixture(scope="session")
 def harness_options() -> Mapping[str, Any]:
     """The options of ``harness.toml``. Override this fixture to add other options to them."""
-    from harness.runs.config import with_file
+    from harness.runs.plan.config import with_file
 
     return {name: _converted(name, value) for name, value in with_file({}).items()}
 
@@ -174,7 +174,7 @@ def _converted(name: str, value: Any) -> Any:
     import click
 
     from harness.core.errors import UsageError
-    from harness.runs.options import FIELDS, parse
+    from harness.runs.plan.options import FIELDS, parse
 
     flag = f"--{name.replace('_', '-')}"
     try:

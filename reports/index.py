@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.core.campaign import Failure, Suite
 from harness.core.outcome import RunOutcome
 from harness.core.run import Listed
 from harness.reports import suites
 from harness.reports.html import page
 from harness.reports.words import count, counted
+from harness.suites.campaign import Failure, Suite
 
 NEWEST = 200
 """The maximum number of runs in the list."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
-from harness.core.campaign import RunSummary, Score, cost_of_finding, time_to_violation
 from harness.reports.html import page
 from harness.reports.words import spec_command
+from harness.suites.campaign import RunSummary, Score, cost_of_finding, time_to_violation
 
 HEADS = (
     *("#", "bug", "nemesis", "workload", "found (95 %)", "found by", "by clients alone"),

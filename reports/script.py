@@ -11,7 +11,6 @@ from hashlib import sha256
 from itertools import groupby
 from string import ascii_uppercase
 
-from harness.core import sql
 from harness.core.errors import UsageError
 from harness.core.isolation import (
     ASKABLE,
@@ -21,7 +20,6 @@ from harness.core.isolation import (
 )
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.plan import Plan, RunSpec
-from harness.core.sql_script import REPLICA, Line, Script, answer_words
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
@@ -36,6 +34,8 @@ from harness.reports.interleaving import (
 )
 from harness.reports.serial_orders import may_be_serial
 from harness.reports.words import clean, counted, joined, shorten
+from harness.sql import dialects as sql
+from harness.sql.script import REPLICA, Line, Script, answer_words
 
 WIDTH = 76
 LONGEST_HOST = 253

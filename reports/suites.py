@@ -10,9 +10,7 @@ from dataclasses import asdict
 from datetime import datetime
 from pathlib import Path
 
-from harness.core.campaign import Combination, Example, Failure, Suite
 from harness.core.findings import finding
-from harness.core.novelty import Novelty, Tested
 from harness.core.outcome import RunOutcome
 from harness.reports.annotations import inline
 from harness.reports.junit import add_case, document
@@ -28,6 +26,8 @@ from harness.reports.words import (
     spec_command,
     started,
 )
+from harness.suites.campaign import Combination, Example, Failure, Suite
+from harness.suites.novelty import Novelty, Tested
 
 ENOUGH = 10
 """The minimum number of runs for which a confidence interval is shown."""

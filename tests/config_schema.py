@@ -14,8 +14,8 @@ import click
 
 from harness.cli.run import run_command
 from harness.cli.suite import suite_command
-from harness.runs.config import FILE, KEYS, SUITE_LISTS
-from harness.runs.options import FIELDS, TYPES, option_of
+from harness.runs.plan.config import FILE, KEYS, SUITE_LISTS
+from harness.runs.plan.options import FIELDS, TYPES, option_of
 
 SUITE = {
     "targets": "Systems by name, or tables with keys of this file.",

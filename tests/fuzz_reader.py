@@ -23,8 +23,8 @@ from harness.core import columns
 from harness.core.errors import HarnessError
 from harness.histories.formats import read_history, read_in_python
 from harness.histories.source import read_bytes
-from harness.runs.judge_history import judge_history
-from harness.runs.run_checks import Choices
+from harness.runs.judge.history import judge_history
+from harness.runs.judge.run_checks import Choices
 
 
 @dataclass(frozen=True)

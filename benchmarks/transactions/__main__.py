@@ -38,8 +38,8 @@ _INSIDE = """
 import sys, time
 from pathlib import Path
 import harness.checker.transactions.compiled, harness.checker.transactions.result
-import harness.runs.judge_transactions
-from harness.runs.judge import Choices, judge
+import harness.runs.judge.transactions
+from harness.runs.judge.path import Choices, judge
 began = time.perf_counter()
 judge(Path(sys.argv[1]), Choices(promise="strict-serializable"))
 print(time.perf_counter() - began)

@@ -16,7 +16,7 @@ import socket
 import sys
 
 from harness.agent import abilities, namespaces
-from harness.agent.bridge import Bridge
+from harness.agent.network.bridge import Bridge
 from harness.agent.server import Agent
 from harness.agent.tools import log
 

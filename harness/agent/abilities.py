@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from harness.agent import disks, limits, queueing, rules
+from harness.agent.disk import disks
+from harness.agent.network import queueing, rules
+from harness.agent.servers import limits
 from harness.agent.tools import ToolFailed
 
 _NO_DISKS = "disk faults are not possible on other machines"

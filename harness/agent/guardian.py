@@ -15,8 +15,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
-from harness.agent import linux, processes, tools
+from harness.agent import linux, tools
 from harness.agent.journal import Journal
+from harness.agent.servers import processes
 
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 _TOOLS_END_S = 6.0

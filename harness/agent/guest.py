@@ -20,16 +20,18 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from harness.agent import abilities, limits, linux, machines, rules, services, watchdogs
-from harness.agent.commands import Command
+from harness.agent import abilities, linux, machines
 from harness.agent.journal import EXIT, KILL, LIMITS, PAUSE, RULES, SERVER, Journal
-from harness.agent.links import addresses_of
 from harness.agent.machines import Machine
-from harness.agent.probes import Probes
+from harness.agent.network import rules
+from harness.agent.network.links import addresses_of
+from harness.agent.network.probes import Probes
+from harness.agent.network.tunnels import Tunnels
 from harness.agent.server import NO_HOME, Agent, Answer
-from harness.agent.service import LOG_BYTES, Service
+from harness.agent.servers import limits, services, watchdogs
+from harness.agent.servers.commands import Command
+from harness.agent.servers.service import LOG_BYTES, Service
 from harness.agent.tools import Refused, ToolFailed
-from harness.agent.tunnels import Tunnels
 
 SILENCE_S = 6
 PROBE_PORT = 7411

@@ -17,8 +17,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness.agent import limits, rules, services
-from harness.agent.processes import SignalFailed
+from harness.agent.network import rules
+from harness.agent.servers import limits, services
+from harness.agent.servers.processes import SignalFailed
 from harness.agent.tools import Refused, ToolFailed
 
 RULES, LIMITS, PAUSE, KILL, EXIT, SERVER = _ORDER = (
@@ -78,7 +79,7 @@ class Journal:
         """Stores how to undo something. Call this before the change, and with None after its end.
 
         ``data`` describes the node's service, or for :data:`LIMITS` the earlier settings. For
-        :data:`KILL` it also has the arguments of :meth:`~harness.agent.service.Service.revive`.
+        :data:`KILL` it also has the arguments of :meth:`~harness.agent.servers.service.Service.revive`.
         """
         os.write(self._descriptor, json.dumps([kind, node, data]).encode() + b"\n")
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from harness.agent import limits, tools
+from harness.agent import tools
 from harness.agent.journal import LIMITS, Journal
 from harness.agent.machines import Machine, find_processes
 from harness.agent.server import NO_HOME
+from harness.agent.servers import limits
 
 
 def main() -> None:

@@ -16,24 +16,17 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.agent import (
-    PROTOCOL,
-    abilities,
-    copies,
-    disks,
-    limits,
-    linux,
-    machines,
-    processes,
-    rules,
-)
-from harness.agent.bridge import MAX_NODES, Bridge, address
-from harness.agent.cgroups import PREFIX
-from harness.agent.client_network import ClientNetwork
-from harness.agent.links import OBSERVERS, Links
+from harness.agent import PROTOCOL, abilities, linux, machines
+from harness.agent.disk import copies, disks
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
-from harness.agent.probes import Probes
-from harness.agent.sockets import ServerSockets
+from harness.agent.network import rules
+from harness.agent.network.bridge import MAX_NODES, Bridge, address
+from harness.agent.network.client_network import ClientNetwork
+from harness.agent.network.links import OBSERVERS, Links
+from harness.agent.network.probes import Probes
+from harness.agent.network.sockets import ServerSockets
+from harness.agent.servers import limits, processes
+from harness.agent.servers.cgroups import PREFIX
 from harness.agent.tools import Refused, ToolFailed, log
 
 Answer = dict[str, Any]

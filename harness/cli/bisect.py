@@ -13,8 +13,8 @@ from harness.cli.meter import say
 from harness.cli.options import count_option, json_option, out_option, yes_option
 from harness.core.errors import UsageError
 from harness.reports.words import path_words
-from harness.runs.bisect import RISK, STEP_PASSES, Bisection, Tested
-from harness.runs.git import Checkout
+from harness.runs.series.bisect import RISK, STEP_PASSES, Bisection, Tested
+from harness.runs.series.git import Checkout
 
 STEP_CODES = {"good": 0, "bad": 1, "skip": 125}
 """The exit codes that ``git bisect run`` expects."""

@@ -9,9 +9,9 @@ from harness.cli.options import spec_options
 from harness.core.cluster import Runtime
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runs import plugins
-from harness.runs.options import FIELDS, spec_from
-from harness.runs.other_machines import MACHINE_OPTIONS, remote_runtime
+from harness.runs.plan import plugins
+from harness.runs.plan.options import FIELDS, spec_from
+from harness.runs.plan.other_machines import MACHINE_OPTIONS, remote_runtime
 
 machine_options = spec_options(*MACHINE_OPTIONS, "runtime", "plugins")
 

@@ -1,4 +1,4 @@
-"""Options of the command line. :mod:`harness.runs.options` checks their values."""
+"""Options of the command line. :mod:`harness.runs.plan.options` checks their values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import click
 
 from harness.cli.option_types import Promise, checked
 from harness.core.plan import Option
-from harness.runs.options import FIELDS, TYPES, option_of, parse, texts
+from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 

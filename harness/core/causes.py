@@ -1,4 +1,4 @@
-"""The causes by which suites group failed runs (:mod:`harness.core.grouping`).
+"""The causes by which suites group failed runs (:mod:`harness.suites.grouping`).
 
 Suites store the id of a cause, so an id never changes. A violation in the nodes' traces is a cause
 too. Its id is the id of its finding, unless :data:`OF_TRACES` has another one.

@@ -8,7 +8,7 @@ from harness.core.verdict import ExitCode
 
 
 class RunOutcome(Enum):
-    """How a run ended. ``harness.runs.verdict`` decides which of these it is.
+    """How a run ended. ``harness.runs.judge.verdict`` decides which of these it is.
 
     Attributes:
         word: its name in ``verdict.json`` and in the output of ``--json``.

@@ -52,7 +52,7 @@ class RunSpec:
     """The options of a run. Times are in seconds.
 
     The command line, its help, ``harness.toml``, ``harness.run()`` and the command that repeats a
-    run are all made from these fields (:mod:`harness.runs.options`).
+    run are all made from these fields (:mod:`harness.runs.plan.options`).
     """
 
     target: str = _field(

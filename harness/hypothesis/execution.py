@@ -24,11 +24,11 @@ from harness.hypothesis.calls import require_checks
 from harness.hypothesis.scenario import Scenario, plan_of
 from harness.hypothesis.shrinking import Shrinker
 from harness.result import Result, result_of
-from harness.runs.config import SYSTEMS
 from harness.runs.execute import run_blocking
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare, prepare_again
-from harness.runs.shrink import first_violation
+from harness.runs.plan.config import SYSTEMS
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare, prepare_again
+from harness.runs.search.shrink import first_violation
 
 Check: TypeAlias = Callable[[Result], object]
 

@@ -21,9 +21,9 @@ from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.hypothesis.summary import Summarized
 from harness.reports.words import counted
-from harness.runs import plugins
-from harness.runs.prepare import make_nemeses, nemeses_of
-from harness.runs.system import make_target
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import make_nemeses, nemeses_of
+from harness.runs.plan.system import make_target
 
 RUNTIME = "sim"
 

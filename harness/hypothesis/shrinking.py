@@ -24,8 +24,8 @@ from harness.hypothesis.scenario import FIRST_NS, Fault, Round, Scenario, plan_o
 from harness.reports.steps import proof_of
 from harness.reports.words import path_words
 from harness.runs.execute import run_blocking
-from harness.runs.prepare import prepare_again
-from harness.runs.shrink import SearchEnded
+from harness.runs.plan.prepare import prepare_again
+from harness.runs.search.shrink import SearchEnded
 from harness.store.run import RunFolder
 
 Fails: TypeAlias = Callable[[Scenario], bool]

@@ -16,7 +16,7 @@ from harness.hypothesis.calls import Operations, final_calls, require_checks
 from harness.hypothesis.faults import RUNTIME, Schedule
 from harness.result import Result, result_of
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare_again
+from harness.runs.plan.prepare import prepare_again
 from harness.runs.versions import versions
 
 SIMULATION = settings(

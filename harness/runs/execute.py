@@ -30,12 +30,17 @@ from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
-from harness.runs import plugins
 from harness.runs.interruptible import Interruptible
-from harness.runs.live_check import InlineLiveChecker, LiveChecker, isolation_level, judged_live
+from harness.runs.judge.live_check import (
+    InlineLiveChecker,
+    LiveChecker,
+    isolation_level,
+    judged_live,
+)
+from harness.runs.judge.run_checks import run_checks
+from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
-from harness.runs.run_checks import run_checks
-from harness.runs.verdict import ending, with_doubt
+from harness.runs.plan import plugins
 from harness.runtime.disks import LISTING
 from harness.store.digest import digest
 from harness.store.layout import HISTORY
@@ -137,7 +142,9 @@ def _with_played_scripts(
 ) -> RunRecord:
     if not any(it.transactions for result in record.results for it in result.anomalies):
         return record
-    from harness.runs.play_scripts import with_played_scripts  # Most runs start sooner without it.
+    from harness.runs.judge.play_scripts import (
+        with_played_scripts,  # Most runs start sooner without it.
+    )
 
     return with_played_scripts(run, record, stop)
 

@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.runs.config import read_suite
+from harness.runs.plan.config import read_suite
 
 BUDGET = "10m"
 """The budget of a suite if neither the action's input nor the file has one."""

@@ -15,7 +15,7 @@ from harness.core.plan import RunSpec
 from harness.core.remote import OnOtherMachines
 from harness.engine import PreparedRun
 from harness.reports.words import clean
-from harness.runs.other_machines import MACHINE_OPTIONS
+from harness.runs.plan.other_machines import MACHINE_OPTIONS
 
 _answered: set[tuple[object, ...]] = set()
 """The machines and servers for which the user has answered yes."""

@@ -19,7 +19,7 @@ from functools import partial
 from itertools import chain
 from typing import TypeAlias
 
-from harness.agent import tcp_proxy
+from harness.agent.network import tcp_proxy
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.transport import Requests

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from harness.core.errors import FormatError
 from harness.core.machine_clocks import READINGS
-from harness.core.traces import without_messages
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
 from harness.store.load import find_traces, load_digest
+from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
 """A sentence about a fault. A later version of the harness may word it differently."""

@@ -8,11 +8,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from harness.core.campaign import Combination, Example, Failure, Share
-from harness.core.grouping import Group, Signs, group
-from harness.core.novelty import Tally, Tested, origin
 from harness.core.plan import RunSpec
 from harness.store.codec import parse
+from harness.suites.campaign import Combination, Example, Failure, Share
+from harness.suites.grouping import Group, Signs, group
+from harness.suites.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
 

@@ -19,13 +19,13 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from harness.core.campaign import Combination, Example, RunSummary, Suite
 from harness.core.errors import EnvironmentFailure, FormatError, UsageError
-from harness.core.novelty import Tested
 from harness.core.plan import RunSpec
 from harness.core.stored_formats import STORED
 from harness.store.codec import to_json
 from harness.store.failures import RUNS, failures, spec_of, tested_of
+from harness.suites.campaign import Combination, Example, RunSummary, Suite
+from harness.suites.novelty import Tested
 
 FILE = "results.sqlite"
 LOCK = ".suite"

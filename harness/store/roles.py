@@ -14,7 +14,7 @@ from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import MachineClock
 from harness.core.protocols import NodeStatus
 from harness.core.run import RoleSpan
-from harness.core.traces import TraceLine, read_around
+from harness.traces.reader import TraceLine, read_around
 
 DOWN = "down"
 LEADER = "leader"

@@ -20,7 +20,7 @@ from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.core.protocols import Client, TargetOptions
 from harness.core.simulation import Exchanges
 from harness.core.values import Value, freeze, thaw
-from harness.target.adapters.command_line import expand
+from harness.target.adapters.custom.command_line import expand
 from harness.target.adapters.readiness import STATUS_S, await_ready
 
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})

@@ -33,7 +33,7 @@ from harness.target.adapters.http import (
 from harness.target.adapters.operating import OperatorRequests, status_of
 from harness.target.adapters.raft_transactions import COMMIT, Transactions
 from harness.target.adapters.readiness import await_leader
-from harness.target.adapters.versioned import FUNCTIONS, account, key_text
+from harness.target.adapters.systems.versioned import FUNCTIONS, account, key_text
 from harness.target.bugs import UnknownBug, resolve
 from harness.target.driver import Driver
 from harness.target.limits import NAMES, random_limits, tiny

@@ -19,7 +19,7 @@ from harness.core.operations import MISMATCH, Completion, Outcome
 from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, DELETE, INSERT, READ, SELECT, WRITE, Step
 from harness.core.values import Value, show, thaw
-from harness.target.adapters.versioned import key_text
+from harness.target.adapters.systems.versioned import key_text
 
 SNAPSHOT, COMMIT = "/v1/snapshot", "/v1/txn"
 

@@ -14,13 +14,13 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Error, Page, expect
 
-from harness.core.campaign import Combination, RunSummary
 from harness.core.plan import Plan, RunSpec
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
 from harness.store import RunFolder
 from harness.store.results import Results
 from harness.store.run import save_judgement
+from harness.suites.campaign import Combination, RunSummary
 from tests.cli.commands import start
 
 pytestmark = pytest.mark.browser

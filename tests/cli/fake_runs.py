@@ -6,9 +6,9 @@ import os
 import time
 from dataclasses import replace
 
-from harness.core.campaign import RunSummary
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
+from harness.suites.campaign import RunSummary
 
 
 def fail_on_seven(spec: RunSpec) -> RunSummary:

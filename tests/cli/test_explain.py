@@ -24,8 +24,8 @@ from harness.runs.execute import run_quietly
 from harness.runs.explain import continuations, inquiry
 from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.inquiry import Inquiry
-from harness.runs.prepare import plan_of, prepare, prepare_again
-from harness.runs.shrink import SearchEnded, Signature
+from harness.runs.plan.prepare import plan_of, prepare, prepare_again
+from harness.runs.search.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
 

@@ -12,7 +12,7 @@ import pytest
 import harness
 from harness.cli.new import KINDS
 from harness.core.errors import UsageError
-from harness.runs.config import with_file
+from harness.runs.plan.config import with_file
 from tests.cli.commands import environment
 from tests.cli.commands import harness as command
 

@@ -21,11 +21,12 @@ from harness.core.errors import UsageError
 from harness.core.plugins import PLUGGED
 from harness.core.protocols import ExternalContainers
 from harness.core.verdict import ExitCode
-from harness.runs import permission, plugins
-from harness.runs.config import with_file
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare
-from harness.runs.swarm import swarm
+from harness.runs import permission
+from harness.runs.plan import plugins
+from harness.runs.plan.config import with_file
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.swarm import swarm
 from tests.cli import commands
 
 CLIENT = """
@@ -244,7 +245,7 @@ def test_dask_workers_get_no_runs_on_other_machines(monkeypatch: pytest.MonkeyPa
         assert [*simulated, *real] == []
         yield from ()
 
-    monkeypatch.setattr("harness.runs.suite.distribute", distribute)
+    monkeypatch.setattr("harness.runs.series.suite.distribute", distribute)
     Path("harness.toml").write_text(CONFIG)
     assert harness("suite --seeds 1 --scheduler unused --yes").returncode in RAN
     assert calls("provision") == ["provision a b"]

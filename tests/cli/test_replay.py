@@ -17,7 +17,7 @@ import pytest
 
 from harness.core.operations import Call
 from harness.core.run import RunRecord
-from harness.runs.prepare import plan_of
+from harness.runs.plan.prepare import plan_of
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need
 

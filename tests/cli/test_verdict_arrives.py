@@ -15,11 +15,11 @@ from harness import run
 from harness.core import extras
 from harness.core.verdict import ExitCode
 from harness.reports.words import spec_command
-from harness.runs import plugins
-from harness.runs.guided import GuidedSearch
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare
-from harness.runs.swarm import possible_workloads, swarm, with_enough_nodes
+from harness.runs.plan import plugins
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.guided import GuidedSearch
+from harness.runs.search.swarm import possible_workloads, swarm, with_enough_nodes
 from harness.store import load_run
 from tests.cli.commands import harness
 from tests.unit.core.test_extras import for_ever

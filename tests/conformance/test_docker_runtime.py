@@ -32,7 +32,7 @@ from harness.runtime.docker.cluster import NodeProvisioner
 from harness.runtime.docker.engine import ContainerSpec, Engine, EngineFailure
 from harness.runtime.docker.owner import RUN
 from harness.runtime.docker.provisioner import provisioned
-from harness.target.adapters.custom import CustomTarget
+from harness.target.adapters.custom.target import CustomTarget
 from tests.conftest import unavailable
 from tests.unit.docker.parts import collect_sdk_garbage
 

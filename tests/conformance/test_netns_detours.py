@@ -11,7 +11,7 @@ import pytest
 
 from harness.core.cluster import Provision, ServerSpec
 from harness.nemesis.faults import until
-from harness.runs import plugins
+from harness.runs.plan import plugins
 from tests.cli.commands import need
 
 pytestmark = pytest.mark.netns

@@ -8,7 +8,7 @@ import pytest
 
 from harness.core.cluster import Place
 from harness.core.errors import UsageError
-from harness.target.adapters.command_line import expand
+from harness.target.adapters.custom.command_line import expand
 
 PLACE = Place("n2", {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}, "", "", "/home/n2")
 

@@ -18,8 +18,8 @@ from typing import Any, cast
 import pytest
 
 import harness
-from harness.agent import cgroups
-from harness.agent.rules import LEASE_S
+from harness.agent.network.rules import LEASE_S
+from harness.agent.servers import cgroups
 from harness.core.cluster import Limit, LinkBehaviour
 from harness.core.errors import EnvironmentFailure
 from harness.core.operations import Call

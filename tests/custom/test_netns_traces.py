@@ -8,8 +8,8 @@ import pytest
 
 import harness
 from harness.core.verdict import IDLE
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 from tests.cli.commands import ROOT, need
 
 pytestmark = pytest.mark.netns

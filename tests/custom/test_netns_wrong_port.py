@@ -13,7 +13,7 @@ from harness.core.cluster import Provision, ServerSpec
 from harness.core.errors import NodeFailure
 from harness.engine import wrong_ports
 from harness.engine.conduct import start
-from harness.runs import plugins
+from harness.runs.plan import plugins
 from tests.cli.commands import need
 
 pytestmark = pytest.mark.netns

@@ -19,11 +19,11 @@ from harness.core.protocols import Containers, TargetOptions
 from harness.core.settings import Settings
 from harness.engine.settings import ask_settings
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.runtime.unmanaged import Unmanaged
 from harness.store import load_run
-from harness.target.adapters.pysyncobj import PySyncObj
-from harness.target.adapters.sql_target import SqlTarget
+from harness.target.adapters.sql.target import SqlTarget
+from harness.target.adapters.systems.pysyncobj import PySyncObj
 from tests.custom.test_sql_client import Server, database
 
 ASKED = {"write concern": "w=1"}

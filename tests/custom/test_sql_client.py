@@ -21,8 +21,8 @@ from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.operations import CRITICAL, FIRST_FINAL, Call, Outcome
 from harness.core.protocols import TargetOptions
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.sql_drivers import CONNECT
-from harness.target.adapters.sql_target import SqlTarget
+from harness.target.adapters.sql.drivers import CONNECT
+from harness.target.adapters.sql.target import SqlTarget
 
 POSTGRESQL, COCKROACHDB = "PostgreSQL 18.0", "CockroachDB CCL v25.2"
 YUGABYTEDB, MYSQL, MARIADB = "PostgreSQL 15.2-YB-2.25", "8.4.2", "10.11.14-MariaDB"
@@ -318,7 +318,7 @@ def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
     async def once(problem, _timeout_s):
         raise NodeFailure(await problem())
 
-    monkeypatch.setattr("harness.target.adapters.sql_target.await_ready", once)
+    monkeypatch.setattr("harness.target.adapters.sql.target.await_ready", once)
     with pytest.raises(NodeFailure, match="n2 lacks the table that this run created"):
         get_ready(Server(), Server(read_only=True, tables={"mark": [[-1]]}))
 

@@ -10,11 +10,11 @@ from unittest.mock import patch
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.runs.config import combinations, with_file
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare
-from harness.target.adapters.sql_drivers import CONNECT
-from harness.target.adapters.sql_url import PASSWORD, Host, Url, without_password
+from harness.runs.plan.config import combinations, with_file
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.target.adapters.sql.drivers import CONNECT
+from harness.target.adapters.sql.url import PASSWORD, Host, Url, without_password
 
 POSTGRESQL, SQLITE = "postgresql://app@db.invalid/shop", "sqlite:///test.db"
 
@@ -163,7 +163,7 @@ def test_wrong_options_get_one_line_without_the_password(options, words):
 
 
 def test_a_missing_driver_names_the_command_that_installs_it(monkeypatch):
-    monkeypatch.setattr("harness.runs.requirements.find_spec", lambda _: None)
+    monkeypatch.setattr("harness.runs.plan.requirements.find_spec", lambda _: None)
     with pytest.raises(EnvironmentFailure, match=r"psycopg is missing.*quorum-harness\[sql\]"):
         plan_of(sql=POSTGRESQL)
 

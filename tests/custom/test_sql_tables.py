@@ -14,7 +14,7 @@ from harness.core.cluster import Provision
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.sql_target import SqlTarget
+from harness.target.adapters.sql.target import SqlTarget
 
 
 @asynccontextmanager

@@ -19,12 +19,12 @@ from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, Call, Outcome
 from harness.core.protocols import TargetOptions
-from harness.runs import plugins
-from harness.runs.options import spec_from
-from harness.runs.system import make_target
+from harness.runs.plan import plugins
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.system import make_target
 from harness.runtime.unmanaged import Unmanaged
-from harness.target.adapters.custom import CustomTarget
-from harness.target.adapters.steps import answered_steps
+from harness.target.adapters.custom.steps import answered_steps
+from harness.target.adapters.custom.target import CustomTarget
 
 EXAMPLE = Path(__file__).parents[2] / "examples/sqlite/transactions.py"
 CALL = Call("txn", None, (("r", 3, None), ("append", 3, 7)))

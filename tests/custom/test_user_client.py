@@ -19,9 +19,9 @@ import pytest
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, UsageError
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
-from harness.target.adapters.client_node import Node
-from harness.target.adapters.connections import watch_libraries
-from harness.target.adapters.user_client import UserClient, functions_of, plain
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.connections import watch_libraries
+from harness.target.adapters.custom.user_client import UserClient, functions_of, plain
 
 
 class Here:

@@ -31,7 +31,7 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Verdict
 from harness.reports import build, html
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.store import load_evidence, load_run
 from tests.datadriven.chaos import Chaos
 from tests.property.test_invariants import Recording

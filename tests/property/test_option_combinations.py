@@ -21,8 +21,8 @@ from harness.checker.search.engines import ENGINES
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
 from harness.histories.formats import FORMATS
-from harness.runs import plugins
-from harness.runs.options import FIELDS, TYPES, option_of
+from harness.runs.plan import plugins
+from harness.runs.plan.options import FIELDS, TYPES, option_of
 from harness.target.bugs import BUGS
 from tests import faulty_histories
 from tests.cli.commands import harness

@@ -40,11 +40,11 @@ from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
 from harness.reports.console import Console
-from harness.runs import plugins
-from harness.runs.judge import judge
-from harness.runs.options import FIELDS, option_of
-from harness.runs.run_checks import Choices, run_checks
-from harness.runs.verdict import ending
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices, run_checks
+from harness.runs.judge.verdict import ending
+from harness.runs.plan import plugins
+from harness.runs.plan.options import FIELDS, option_of
 from harness.store.codec import parse
 from harness.store.layout import VERDICT, Judgement
 from harness.store.run import save_judgement

@@ -16,7 +16,7 @@ from random import Random
 
 import pytest
 
-from harness.agent.rules import LEASE_S
+from harness.agent.network.rules import LEASE_S
 from harness.core.verdict import ExitCode
 from tests.cli.commands import harness_process, start, until
 from tests.remote import hosts

@@ -18,14 +18,14 @@ from harness.core.events import OperationEnded, RunEvent
 from harness.core.machine_clocks import REMOTE_TRACE
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
-from harness.core.traces import read_trace
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine import PreparedRun
 from harness.runs.execute import run_quietly
-from harness.runs.job import found_by
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.runs.series.job import found_by
+from harness.traces.reader import read_trace
 from tests.remote.conftest import Lab
 
 pytestmark = pytest.mark.remote

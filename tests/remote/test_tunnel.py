@@ -18,8 +18,8 @@ from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runtime.ssh import SshRuntime
-from harness.target.adapters.client_node import Node
-from harness.target.adapters.connections import watch_libraries
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.connections import watch_libraries
 from tests.cli.commands import ROOT, command, environment, first_conclusive, start
 from tests.conformance.conftest import until
 from tests.remote.conftest import Lab

@@ -15,11 +15,11 @@ from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.engine.conduct import PreparedRun
-from harness.runs import shrink as search
 from harness.runs.execute import run_quietly
-from harness.runs.options import spec_from
-from harness.runs.prepare import prepare, prepare_again
-from harness.runs.smallest import Smallest
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare, prepare_again
+from harness.runs.search import shrink as search
+from harness.runs.search.smallest import Smallest
 from harness.store import digest, load_run
 
 STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}

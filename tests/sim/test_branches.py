@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
-from harness.runs.branches import Branch, before, last_branch_ms
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import make_nemeses, make_schedule, prepare
+from harness.runs.plan.branches import Branch, before, last_branch_ms
+from harness.runs.plan.prepare import make_nemeses, make_schedule, prepare
 
 SPEC = RunSpec(
     runtime="sim",

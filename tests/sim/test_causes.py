@@ -15,7 +15,7 @@ from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, gravest
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.target.node import Node
 from harness.target.raft import state
 from harness.target.raft.core import Raft

@@ -26,9 +26,9 @@ from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, CheckResult, ExitCo
 from harness.engine import PreparedRun
 from harness.engine.conduct import Load
 from harness.runs.execute import run_quietly
-from harness.runs.judge import judge
-from harness.runs.prepare import prepare
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
+from harness.runs.plan.prepare import prepare
 from harness.runtime.sim.host import SimHost
 from harness.target.adapters.raft import RaftTarget
 from tests.sim.test_overtime import step

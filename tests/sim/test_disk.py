@@ -13,7 +13,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from harness.agent.disk import SECTOR
+from harness.agent.disk.in_memory import SECTOR
 from harness.core.cluster import DiskTrouble
 from harness.runtime.sim.disk import SimDisk, Stalled
 

@@ -13,8 +13,8 @@ from harness.core.operations import Outcome
 from harness.core.units import SECOND
 from harness.engine.failovers import FAILOVER, HOLD_NS
 from harness.runs.execute import run_quietly
-from harness.runs.options import spec_from
-from harness.runs.prepare import plan_of, prepare, prepare_again
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 
 SLOW = (5000, 6000)
 

@@ -10,15 +10,15 @@ from itertools import islice
 
 import pytest
 
-from harness.core.campaign import Coverage, RunSummary
 from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
-from harness.runs.branches import branches_of
-from harness.runs.coverage import coverage
 from harness.runs.execute import run_quietly
-from harness.runs.guided import GuidedSearch
-from harness.runs.prepare import make_nemeses, make_schedule, prepare
-from harness.runs.verdict import that_count_in_a_search
+from harness.runs.judge.verdict import that_count_in_a_search
+from harness.runs.plan.branches import branches_of
+from harness.runs.plan.prepare import make_nemeses, make_schedule, prepare
+from harness.runs.search.coverage import coverage
+from harness.runs.search.guided import GuidedSearch
+from harness.suites.campaign import Coverage, RunSummary
 from tests.cli.commands import harness, last_json
 
 NEMESES = ("clock", "corrupt", "disk", "duplicate", "kill", "loss", "membership", "partition")

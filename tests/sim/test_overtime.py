@@ -15,7 +15,7 @@ from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import ExitCode, Verdict
 from harness.runs.execute import run_quietly
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.target.adapters.raft import RaftTarget
 
 NODES = ("n1", "n2", "n3")

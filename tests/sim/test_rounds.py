@@ -19,10 +19,10 @@ from harness.core.run import RunRecord
 from harness.core.values import Record
 from harness.core.verdict import Anomaly, ExitCode
 from harness.engine.scripts import script_of
-from harness.nemesis.survivors import survivors
+from harness.nemesis.rounds.survivors import survivors
 from harness.runs.execute import run_quietly
-from harness.runs.job import found_by
-from harness.runs.prepare import prepare, prepare_again
+from harness.runs.plan.prepare import prepare, prepare_again
+from harness.runs.series.job import found_by
 from harness.target.raft.core import Raft
 from harness.target.raft.messages import NOOP, Append, HardState, RequestVote, Snapshot
 from harness.target.raft.ready import Config

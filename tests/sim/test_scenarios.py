@@ -16,7 +16,7 @@ from harness.core.plan import RunSpec
 from harness.hypothesis import REAL_NODES, Scenario, execute, execution, scenarios
 from harness.hypothesis.scenario import plan_of
 from harness.hypothesis.shrinking import shrink
-from harness.runs.prepare import prepare
+from harness.runs.plan.prepare import prepare
 from harness.store import load_run
 
 RAFT: dict[str, Any] = {"target": "raft", "runtime": "sim", "nodes": 3, "seed": 1}

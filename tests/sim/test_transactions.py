@@ -14,10 +14,10 @@ from harness.core.verdict import Verdict
 from harness.engine.shrinking import shrink
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
-from harness.runs.job import found_by
-from harness.runs.needed_faults import with_needed_faults
-from harness.runs.prepare import plan_of, prepare, prepare_again
-from harness.runs.shrink import Trials, first_failure, signature_of
+from harness.runs.plan.prepare import plan_of, prepare, prepare_again
+from harness.runs.search.needed_faults import with_needed_faults
+from harness.runs.search.shrink import Trials, first_failure, signature_of
+from harness.runs.series.job import found_by
 
 RU, RC, RR, SI = "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation"
 SERIAL, SESSION, STRICT = "serializable", "strong-session-serializable", "strict-serializable"

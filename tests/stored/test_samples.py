@@ -16,12 +16,12 @@ from typing import Any
 
 import pytest
 
-from harness.core.campaign import Combination, RunSummary
 from harness.core.causes import UNREPLICATED
-from harness.core.novelty import Novelty, Tested
 from harness.core.verdict import ExitCode
 from harness.store import digest, load_run
 from harness.store.results import Results
+from harness.suites.campaign import Combination, RunSummary
+from harness.suites.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json
 from tests.stored.make import describe
 

@@ -11,8 +11,9 @@ import sys
 import time
 from pathlib import Path
 
-from harness.agent import cgroups, limits, linux
+from harness.agent import linux
 from harness.agent.machines import Machine
+from harness.agent.servers import cgroups, limits
 
 TOP = Path("/mnt/cgroup")
 NEW_CGROUP_NAMESPACE, READ_ONLY_AGAIN = 0x02000000, 0x1021

@@ -15,7 +15,7 @@ from harness.core.protocols import FaultContext, TargetOptions
 from harness.core.values import Value
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
-from harness.target.adapters.etcd import EtcdTarget
+from harness.target.adapters.systems.etcd import EtcdTarget
 from tests.cli.commands import harness, last_json, need
 from tests.conformance.conftest import until
 from tests.packages import need_file

@@ -14,7 +14,7 @@ import pytest
 
 from benchmarks.isolation import SUITE, described
 from harness.reports.words import spec_command
-from harness.runs.config import combinations
+from harness.runs.plan.config import combinations
 from tests.cli.commands import ROOT, command, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import isolation
-from harness.runs.config import combinations
+from harness.runs.plan.config import combinations
 from tests.cli.commands import ROOT, harness
 
 SUITE = """

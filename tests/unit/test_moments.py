@@ -8,10 +8,10 @@ from math import comb
 
 import pytest
 
-from harness.core.campaign import Share
 from harness.core.explanation import Estimate
 from harness.core.units import MILLISECOND, SECOND
 from harness.runs.explain.moments import Sampler, Search, confidence, jumps
+from harness.suites.campaign import Share
 
 END_NS = 8 * SECOND
 

@@ -14,8 +14,8 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from harness.agent import pods, services, watchdogs
 from harness.agent.machines import Process
+from harness.agent.servers import pods, services, watchdogs
 from harness.cli import main
 from harness.core.verdict import ExitCode
 from harness.runtime import socket_redirect

@@ -12,8 +12,8 @@ from functools import cached_property
 
 from harness.checker.checks.healthy_majority import Window
 from harness.core.protocols import Evidence
-from harness.core.traces import merged
 from harness.core.units import MILLISECOND
+from harness.traces.reader import merged
 
 MOST_ENTRIES = 100_000
 """Only this many entries of one line count, because a damaged trace can have any numbers."""

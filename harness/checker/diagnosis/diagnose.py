@@ -35,9 +35,9 @@ from harness.core import causes, findings
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import READS
 from harness.core.run import RunRecord
-from harness.core.traces import merged
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
+from harness.traces.reader import merged
 
 MOST_LINES = 1_000_000
 """Only this many lines of the traces are read in search of a breach."""

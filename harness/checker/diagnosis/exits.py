@@ -21,7 +21,7 @@ from harness.checker.explain.disk_faults import (
 )
 from harness.checker.explain.doubts import exits
 from harness.core.run import RunRecord
-from harness.core.traces import merged
+from harness.traces.reader import merged
 
 REPAIRS = (" torn ", " truncat", " repair", " unfinished ", " incomplete ")
 """Words in a log line with which servers report that they found an unfinished write."""

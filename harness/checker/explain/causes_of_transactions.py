@@ -12,9 +12,9 @@ from harness.core.findings import Severity, finding
 from harness.core.isolation import level_words
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
-from harness.core.sql import dialect_of_url
 from harness.core.transactions import APPEND
 from harness.core.verdict import Anomaly, Verdict
+from harness.sql.dialects import dialect_of_url
 
 
 def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> str:

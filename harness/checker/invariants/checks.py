@@ -17,10 +17,10 @@ from harness.core.gc_control import gc_disabled
 from harness.core.machine_clocks import uncertainty_ns
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.traces import Decoder, TraceDamage, merged
 from harness.core.units import show_ms
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, REPEATED, Anomaly, CheckResult, Moment, Verdict
+from harness.traces.reader import Decoder, TraceDamage, merged
 
 
 @dataclass(frozen=True, slots=True)

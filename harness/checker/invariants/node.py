@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from harness.core.traces import TraceDamage
 from harness.core.verdict import Disk
+from harness.traces.reader import TraceDamage
 
 Run = tuple[int, int, int]
 """Consecutive entries of one term: (first index, last index, term)."""

@@ -13,7 +13,7 @@ from harness.checker.invariants.majority import MajorityCommit
 from harness.checker.invariants.node import NodeView, Run
 from harness.checker.invariants.states import StateMachineSafety
 from harness.checker.invariants.terms import MonotonicState, OneLeader
-from harness.core.traces import TraceDamage, TraceLine
+from harness.traces.reader import TraceDamage, TraceLine
 
 VERSIONS = (1, 2)
 """The supported versions of the trace format. Version 1 has neither checksums nor states."""

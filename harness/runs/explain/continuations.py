@@ -27,9 +27,9 @@ from harness.engine.clients import Pace
 from harness.engine.conduct import Load
 from harness.runs.execute import run_quietly
 from harness.runs.explain.forks import SavedFolder, fork, in_workers
-from harness.runs.prepare import prepare_again
-from harness.runs.shrink import SearchEnded, Signature
-from harness.runs.worker_pool import cores
+from harness.runs.plan.prepare import prepare_again
+from harness.runs.search.shrink import SearchEnded, Signature
+from harness.runs.series.worker_pool import cores
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.random_stream import BITS
 

@@ -10,13 +10,13 @@ from harness.core.explanation import Event
 from harness.core.faults import FaultRecord
 from harness.core.reachability import reachable
 from harness.core.run import RunRecord
-from harness.core.traces import TraceDamage, TraceLine, merged
 from harness.core.units import MILLISECOND
 from harness.core.values import show
 from harness.core.verdict import Anomaly
 from harness.reports.words import shorten
 from harness.runtime.sim.tap import Message
 from harness.store.load import find_traces, load_meta
+from harness.traces.reader import TraceDamage, TraceLine, merged
 
 KINDS = (
     "fault",

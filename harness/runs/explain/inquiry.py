@@ -22,8 +22,8 @@ from harness.runs.explain.events import Timeline
 from harness.runs.explain.moments import BESIDE_NS, Search, jumps
 from harness.runs.explain.prefixes import Prefixes
 from harness.runs.permission import confirm_run
-from harness.runs.prepare import plan_of, prepare_again
-from harness.runs.shrink import SearchEnded, Signature, first_violation
+from harness.runs.plan.prepare import plan_of, prepare_again
+from harness.runs.search.shrink import SearchEnded, Signature, first_violation
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json

@@ -9,9 +9,9 @@ from itertools import combinations, pairwise
 from math import ceil, comb
 from typing import TypeAlias
 
-from harness.core.campaign import Share
 from harness.core.explanation import Estimate, Jump
 from harness.core.units import MILLISECOND
+from harness.suites.campaign import Share
 
 CONFIDENCE = 0.95
 """A rise counts as a jump from this confidence on."""

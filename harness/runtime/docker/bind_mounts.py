@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness.agent.copies import MAX_BYTES, MAX_FILES
+from harness.agent.disk.copies import MAX_BYTES, MAX_FILES
 from harness.runtime.docker.compose import File
 from harness.runtime.transport import Agent
 

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from harness.agent import tcp_proxy
+from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runtime import disks
@@ -165,7 +165,13 @@ class NodeProvisioner(Provisioner):
         spec = ContainerSpec(
             name=self.name(node),
             image=self.image,
-            command=(PYTHON, "-I", "-S", f"{images.CODE}/harness/agent/tcp_proxy.py", address)
+            command=(
+                PYTHON,
+                "-I",
+                "-S",
+                f"{images.CODE}/harness/agent/network/tcp_proxy.py",
+                address,
+            )
             if self.publish
             else ("cat",),
             labels=self.labels("node", node),

@@ -24,7 +24,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from harness.agent.copies import with_moved_addresses
+from harness.agent.disk.copies import with_moved_addresses
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets

@@ -80,10 +80,11 @@ def project_files() -> dict[str, bytes]:
     the harness uses them.
     """
     top = Path(harness.__file__).parent
+    adapters = top / "target" / "adapters"
     paths = [
         top / "__init__.py",
         *(top / "agent").rglob("*.py"),
-        *(path for path in (top / "target").rglob("*.py") if path.parent.name != "adapters"),
+        *(path for path in (top / "target").rglob("*.py") if adapters not in path.parents),
     ]
     return {f"harness/{path.relative_to(top).as_posix()}": path.read_bytes() for path in paths}
 

@@ -20,7 +20,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.agent import bridge
+from harness.agent.network import bridge
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime import client_network, disks

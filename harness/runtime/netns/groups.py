@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.agent.cgroups import PREFIX, remove_group
 from harness.agent.machines import start_time
+from harness.agent.servers.cgroups import PREFIX, remove_group
 
 _ROOT = Path("/sys/fs/cgroup")
 _PATIENCE_S = 5.0

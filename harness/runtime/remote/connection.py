@@ -50,8 +50,8 @@ def _greeting() -> bytes:
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED, strict_timestamps=False) as archive:
         archive.writestr("harness/__init__.py", "")
-        for path in sorted(Path(HARNESS, "harness/agent").glob("*.py")):
-            archive.write(path, f"harness/agent/{path.name}")
+        for path in sorted(Path(HARNESS, "harness/agent").rglob("*.py")):
+            archive.write(path, path.relative_to(HARNESS))
     code = packed.getvalue()
     return f"size = {len(code)}; exec({_LOADER!r})\n".encode() + code
 

@@ -1,6 +1,6 @@
 """Leads clients through the agents' pipes to the ports that this host cannot reach.
 
-:mod:`harness.agent.tunnels` is the other end. A connection has at most one request with data in
+:mod:`.tunnels` is the other end. A connection has at most one request with data in
 each direction, and only a few requests of a node are large. So a heartbeat never waits long.
 """
 
@@ -16,7 +16,7 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext, suppress
 from typing import Any
 
-from harness.agent.tcp_proxy import Streams
+from harness.agent.network.tcp_proxy import Streams
 from harness.core.cluster import CLIENTS, Link
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.controls import Network

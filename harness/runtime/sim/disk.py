@@ -10,7 +10,7 @@ import os
 import random
 from collections.abc import Sequence
 
-from harness.agent.disk import Disk, File
+from harness.agent.disk.in_memory import Disk, File
 
 
 class Stalled(BaseException):

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from harness.agent.stalls import IDLE
+from harness.agent.disk.stalls import IDLE
 from harness.core.cluster import ClockSkew, ProcessState
 from harness.core.rng import derive
 from harness.core.simulation import Files, Simulable, SimulatedServer

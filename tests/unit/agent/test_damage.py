@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent.disk import SECTOR, apply_damage, draw_damage, undo_damage
+from harness.agent.disk.in_memory import SECTOR, apply_damage, draw_damage, undo_damage
 
 KINDS = ("flip", "misdirect", "truncate", "torn")
 contents = st.dictionaries(st.sampled_from(["a", "b", "c"]), st.binary(max_size=2000), max_size=3)

@@ -10,9 +10,9 @@ from functools import partial
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent.delayer import BUFFER_NS, LOST, PASSES, IncomingLinks, answer
 from harness.agent.helper import Timers
 from harness.agent.machines import Behaviour
+from harness.agent.network.delayer import BUFFER_NS, LOST, PASSES, IncomingLinks, answer
 
 probabilities = st.one_of(st.just(0.0), st.just(1.0), st.floats(0, 1))
 behaviours = st.builds(

@@ -8,7 +8,7 @@ import struct
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent.dns import answer
+from harness.agent.network.dns import answer
 
 NAMES = {"db.net": ["10.0.0.1", "fd00::1"], "old": ["10.0.0.2"]}
 

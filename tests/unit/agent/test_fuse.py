@@ -17,7 +17,7 @@ import errno, fcntl, mmap, os, random, sqlite3, sys
 from pathlib import Path
 
 from harness.agent import linux, namespaces
-from harness.agent.disks import Disks
+from harness.agent.disk.disks import Disks
 from harness.agent.machines import Machine
 
 try:

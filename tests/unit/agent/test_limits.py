@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.agent.cgroups import v1_paths
-from harness.agent.limits import _read_counter
+from harness.agent.servers.cgroups import v1_paths
+from harness.agent.servers.limits import _read_counter
 from harness.runtime.netns import groups
 
 

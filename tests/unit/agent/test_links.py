@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.agent.links import in_minority
+from harness.agent.network.links import in_minority
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.agent.netlink import Message, attribute, decode, encode
-from harness.agent.nfqueue import Packet, nfnetlink_header, packets, verdict
+from harness.agent.network.nfqueue import Packet, nfnetlink_header, packets, verdict
 
 PACKET_MESSAGE = 3 << 8
 addresses = st.binary(min_size=4, max_size=4).map(socket.inet_ntoa)

@@ -14,8 +14,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent.nfqueue import Packet
-from harness.agent.packet_corruption import ones_complement_sum, with_checksum, with_flipped_bit
+from harness.agent.network.nfqueue import Packet
+from harness.agent.network.packet_corruption import (
+    ones_complement_sum,
+    with_checksum,
+    with_flipped_bit,
+)
 
 IP_HEADER = struct.Struct(">BBHHHBBH4s4s")
 

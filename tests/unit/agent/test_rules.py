@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent import rules
-from harness.agent.rules import CUT, SHAPE, Iptables, Nft, Tool
+from harness.agent.network import rules
+from harness.agent.network.rules import CUT, SHAPE, Iptables, Nft, Tool
 from harness.agent.tools import ToolFailed
 from tests.unit.agent.restore import empty_tables, restore, verdict
 

@@ -9,8 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness.agent import processes
-from harness.agent.services import PidFile
+from harness.agent.servers import processes
+from harness.agent.servers.services import PidFile
 from tests.cli.commands import until
 
 SPAWNS = """

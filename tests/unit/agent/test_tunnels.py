@@ -13,10 +13,11 @@ from typing import Any
 
 import pytest
 
-from harness.agent import machines, tcp_proxy
+from harness.agent import machines
 from harness.agent.machines import Machine
+from harness.agent.network import tcp_proxy
+from harness.agent.network.tunnels import Tunnels
 from harness.agent.server import NO_HOME
-from harness.agent.tunnels import Tunnels
 from harness.runtime.remote.agents import Agents, started
 from harness.runtime.remote.site import FIRST_LINE, Site
 from harness.runtime.remote.tunnel import LARGE_REQUESTS, SMALL_BYTES, Tunnel

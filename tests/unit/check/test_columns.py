@@ -25,8 +25,8 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.values import Record
 from harness.core.verdict import Verdict
 from harness.reports.model import build
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 from tests.edn_writer import to_edn
 from tests.toolchain import need_native
 from tests.unit.check.test_excerpts import long_history

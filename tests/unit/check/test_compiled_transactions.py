@@ -20,8 +20,8 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 from tests.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
 from tests.fuzz_reader import compare
 from tests.toolchain import need_native

@@ -13,7 +13,7 @@ from harness.core import findings
 from harness.core.operations import FIRST_FINAL
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
-from harness.runs.remarks import remarks
+from harness.runs.judge.remarks import remarks
 from tests.cli.commands import harness
 from tests.unit.check.make import judged, kinds, operation, record
 

@@ -23,8 +23,8 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.core.verdict import Verdict
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 
 SIZE = 2_000
 

@@ -19,7 +19,7 @@ from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outco
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict, gravest
-from harness.runs.verdict import ending_of_history
+from harness.runs.judge.verdict import ending_of_history
 from tests.fuzz_checker import linearizable
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO

@@ -15,8 +15,8 @@ from harness.checker.checks.registry import CHECKERS
 from harness.checker.invariants.watch import InvariantMonitor
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
-from harness.core.traces import merged
 from harness.core.verdict import Verdict
+from harness.traces.reader import merged
 from tests.unit.check.lines import BOOTS, GOOD, NAMES, NODES, Line, boot, durable, judged, role
 from tests.unit.check.make import traced, write_traces
 

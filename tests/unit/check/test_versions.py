@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from harness.core.verdict import ExitCode
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices, Judged
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices, Judged
 
 Fields = dict[str, Any]
 

@@ -11,8 +11,8 @@ from jsonschema import Draft202012Validator
 from harness.cli import main
 from harness.core.errors import UsageError
 from harness.core.verdict import ExitCode
-from harness.runs.config import KEYS, OF_THE_COMMAND, default_file, read_run
-from harness.runs.options import spec_from
+from harness.runs.plan.config import KEYS, OF_THE_COMMAND, default_file, read_run
+from harness.runs.plan.options import spec_from
 from tests.config_schema import schema
 
 ROOT = Path(__file__).parents[3]

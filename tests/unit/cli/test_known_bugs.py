@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runs.known_bugs import KNOWN_BUGS, KnownBug
-from harness.runs.prepare import make_nemeses, make_schedule, make_workload
-from harness.runs.requirements import check_functions
-from harness.runs.system import make_target
+from harness.runs.plan.prepare import make_nemeses, make_schedule, make_workload
+from harness.runs.plan.requirements import check_functions
+from harness.runs.plan.system import make_target
+from harness.runs.series.known_bugs import KNOWN_BUGS, KnownBug
 
 
 @pytest.mark.parametrize("bug", KNOWN_BUGS, ids=lambda it: it.name)

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.campaign import Combination, Suite
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.runs.config import combinations
-from harness.runs.suite import Queue
-from harness.runs.verdict import of_suite
+from harness.runs.judge.verdict import of_suite
+from harness.runs.plan.config import combinations
+from harness.runs.series.suite import Queue
+from harness.suites.campaign import Combination, Suite
 
 
 def suite_of(*words: dict[str, int], planned: int = 4) -> Suite:
@@ -89,7 +89,7 @@ def test_a_wrong_suite_gives_one_line(text: str, tmp_path: Path) -> None:
 
 def test_no_run_starts_that_would_end_after_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 0.0
-    monkeypatch.setattr("harness.runs.suite.time.monotonic", lambda: now)
+    monkeypatch.setattr("harness.runs.series.suite.time.monotonic", lambda: now)
     queue = Queue([1], until=100.0, run_s=60.0, began=0.0)
     assert queue.has_time()
     queue.sent, queue.back, now = 1, 1, 40.0

@@ -8,7 +8,7 @@ from harness.core.errors import UsageError
 from harness.core.findings import FINDINGS, Finding, Severity, finding, register
 from harness.core.plugins import PLUGGED
 from harness.core.verdict import gravity
-from harness.runs import plugins
+from harness.runs.plan import plugins
 
 STORED = """
 lost element

@@ -7,7 +7,7 @@ from itertools import permutations
 import pytest
 
 from harness.core import causes
-from harness.core.grouping import Signs, group
+from harness.suites.grouping import Signs, group
 
 
 def run(symptom: str, cause: str = "", system: str = "shop") -> Signs:

@@ -8,9 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.core.campaign import RunSummary, Share, cost_of_finding, share_found, time_to_violation
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
+from harness.suites.campaign import (
+    RunSummary,
+    Share,
+    cost_of_finding,
+    share_found,
+    time_to_violation,
+)
 
 
 @pytest.mark.parametrize(

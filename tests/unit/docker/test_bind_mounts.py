@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import socket
 
-from harness.agent import copies
+from harness.agent.disk import copies
 from harness.runtime.docker import bind_mounts
 
 

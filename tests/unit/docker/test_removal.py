@@ -10,7 +10,7 @@ import pytest
 
 from harness.cli import main
 from harness.core.cluster import Provision
-from harness.runs import plugins
+from harness.runs.plan import plugins
 from harness.runtime.docker import leftovers, runtime
 from harness.runtime.docker.engine import DockerObject, EngineFailure
 from harness.runtime.docker.provisioner import Provisioner

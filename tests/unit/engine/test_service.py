@@ -21,7 +21,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, CheckResult, Verdict
 from harness.engine import PreparedRun, conduct, starvation
 from harness.engine.serves_again import in_hindsight
-from harness.runs import plugins
+from harness.runs.plan import plugins
 from tests import fakes
 from tests.unit.check.make import record
 from tests.unit.engine.parts import ScriptedClient

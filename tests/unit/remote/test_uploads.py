@@ -18,7 +18,7 @@ from harness.core.errors import UsageError
 from harness.core.programs import Program
 from harness.runtime.remote.agents import Agents
 from harness.runtime.remote.uploads import CODE, MAX_BYTES, Uploads, local_files
-from harness.target.adapters.command_line import words_of
+from harness.target.adapters.custom.command_line import words_of
 
 
 class Machine:

@@ -17,7 +17,7 @@ from harness.core.run import Ending
 from harness.core.verdict import ExitCode, Verdict
 from harness.reports import junit
 from harness.reports.model import build
-from harness.runs.run_checks import run_checks
+from harness.runs.judge.run_checks import run_checks
 from tests.unit.reports import golden, records
 
 ENDINGS = {
@@ -57,7 +57,9 @@ def test_an_inconclusive_run_has_no_passed_test_case() -> None:
 def test_each_test_case_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
     record = records.valid()
     with monkeypatch.context() as patch:
-        patch.setattr("harness.runs.run_checks.time", Mock(perf_counter=count(0, 0.25).__next__))
+        patch.setattr(
+            "harness.runs.judge.run_checks.time", Mock(perf_counter=count(0, 0.25).__next__)
+        )
         results = run_checks([CHECKERS["answered-alone"]], Evidence(record.history), Limits())
     suite = suite_of(junit.render(build(replace(record, results=results))))
     times = {case.get("name"): case.get("time") for case in suite.findall("testcase")}

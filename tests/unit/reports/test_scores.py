@@ -7,10 +7,10 @@ import shlex
 from xml.etree import ElementTree
 
 from harness.cli import cli
-from harness.core.campaign import RunSummary, Score
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports.scores import HEADS, to_html, to_json, to_markdown
+from harness.suites.campaign import RunSummary, Score
 
 BUG = "early-ack"
 SPEC = RunSpec(runtime="sim", workload="set", nemeses=("kill", "pause"), bugs=(BUG,), nodes=3)

@@ -13,10 +13,10 @@ import pytest
 from harness.checker import check_isolation
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Call, History, Operation, Outcome
-from harness.core.sql_script import Script
 from harness.core.verdict import Anomaly, Verdict
 from harness.reports.isolation import Proof, examples
 from harness.reports.script import playable
+from harness.sql.script import Script
 from tests.random_transactions import MODELS, random_history
 from tests.unit.reports import golden
 from tests.unit.reports import transactions as made

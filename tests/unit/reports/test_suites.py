@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from harness.core import causes
-from harness.core.campaign import Combination, RunSummary, Suite
-from harness.core.novelty import Tested
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports import index, suites
 from harness.store.results import Results
+from harness.suites.campaign import Combination, RunSummary, Suite
+from harness.suites.novelty import Tested
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
 OUT = Path("runs")

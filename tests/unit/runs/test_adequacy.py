@@ -14,8 +14,8 @@ from harness.core.operations import FIRST_FINAL, MISMATCH, Call, Operation, Outc
 from harness.core.plan import Script
 from harness.core.run import Noticed, RunRecord
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
-from harness.runs.adequacy import adequacy
-from harness.runs.verdict import ending
+from harness.runs.judge.adequacy import adequacy
+from harness.runs.judge.verdict import ending
 from tests.unit.check.make import FAIL, INFO, fault, operation, record
 
 DURING = operation("write", 1, 110, 120)

@@ -9,8 +9,8 @@ import json
 import pytest
 
 from harness.core.errors import UsageError
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 
 
 @pytest.fixture(params=["json", "csv"])

@@ -9,7 +9,7 @@ import pytest
 
 import harness
 from harness.core.errors import UsageError
-from harness.runs.options import spec_from
+from harness.runs.plan.options import spec_from
 
 
 @pytest.mark.parametrize(

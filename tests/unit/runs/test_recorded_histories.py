@@ -12,8 +12,8 @@ from harness.checker.explain.causes import causes
 from harness.core.errors import UsageError
 from harness.core.outcome import RunOutcome
 from harness.core.values import Value
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices, Judged
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices, Judged
 
 
 def judged(calls: list[tuple[str, Value]], folder: Path, model: str | None = None) -> Judged:

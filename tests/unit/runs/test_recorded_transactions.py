@@ -13,8 +13,8 @@ from harness.core import columns
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.histories import formats
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 from tests.fuzz_shapes import text_of
 from tests.random_transactions import random_history
 from tests.unit.check.test_isolation import step

@@ -13,9 +13,9 @@ from harness.core.operations import FIRST_FINAL, Call, Complete, Completion, Inv
 from harness.core.plan import RunSpec
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
-from harness.runs.adequacy import adequacy
-from harness.runs.seeded_bugs import MIXES, cells
-from harness.runs.swarm import swarm
+from harness.runs.judge.adequacy import adequacy
+from harness.runs.search.swarm import swarm
+from harness.runs.series.seeded_bugs import MIXES, cells
 from tests.unit.check.make import FAIL, OK, history, operation, record
 
 

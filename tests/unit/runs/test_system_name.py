@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.core.plan import RunSpec
-from harness.runs.system_name import system_name
+from harness.runs.plan.system_name import system_name
 
 
 @pytest.mark.parametrize(

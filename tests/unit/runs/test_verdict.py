@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.campaign import RunSummary
 from harness.core.operations import History, Operation
 from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
 from harness.core.run import Ending
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
-from harness.runs.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds
+from harness.runs.judge.verdict import ending_again, ending_of_history, of_seeded_bugs, of_seeds
+from harness.suites.campaign import RunSummary
 from tests.unit.check.make import FAIL, fault, operation, record
 
 TABLE = {

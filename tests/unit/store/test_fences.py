@@ -14,8 +14,8 @@ from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.verdict import ExitCode, Verdict
 from harness.histories.fences import with_tokens
-from harness.runs.judge import judge
-from harness.runs.run_checks import Choices
+from harness.runs.judge.path import judge
+from harness.runs.judge.run_checks import Choices
 
 
 def events(*steps: tuple[int, str, int | None]) -> str:

@@ -11,7 +11,7 @@ import pytest
 from harness.core.errors import UsageError
 from harness.histories import memory_cap
 from harness.histories.formats import read_history
-from harness.runs.config import read_run
+from harness.runs.plan.config import read_run
 from tests.fuzz_shapes import problem, text_of
 
 

@@ -15,12 +15,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.core.campaign import Combination, RunSummary
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.novelty import Novelty
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.store.results import Results, pack, unpack
+from harness.suites.campaign import Combination, RunSummary
+from harness.suites.novelty import Novelty
 
 SPECS = tuple(RunSpec(target=name, nodes=3) for name in ("raft", "etcd", "etcd"))
 COMBINATIONS = [Combination(spec, str(place)) for place, spec in enumerate(SPECS)]

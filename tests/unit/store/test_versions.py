@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from harness.core.campaign import Combination
 from harness.core.errors import EnvironmentFailure, FormatError
 from harness.core.plan import RunSpec
 from harness.core.stored_formats import STORED, StoredFormat
-from harness.core.traces import TraceDamage, read_trace
 from harness.store import load_run
 from harness.store.results import FILE, Results
+from harness.suites.campaign import Combination
+from harness.traces.reader import TraceDamage, read_trace
 from tests.unit.store.test_run import run_folder
 
 ONE_LINE = r"^[^\n]*: version 9 is newer than this harness reads \(up to \d\)\. Update the harness$"

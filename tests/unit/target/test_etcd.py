@@ -17,9 +17,9 @@ from harness.core.cluster import Cluster, Place
 from harness.core.errors import UsageError
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import HasClockFile, HasLeader, HasTrace, NodeStatus, TargetOptions
-from harness.target.adapters import etcd_lock
-from harness.target.adapters.etcd import EtcdTarget
-from harness.target.adapters.etcd_lock import EtcdLock
+from harness.target.adapters.systems import etcd_lock
+from harness.target.adapters.systems.etcd import EtcdTarget
+from harness.target.adapters.systems.etcd_lock import EtcdLock
 
 HEADER = {"member_id": "101", "revision": "7", "raft_term": "3"}
 RESET = None

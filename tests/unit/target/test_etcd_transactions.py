@@ -13,9 +13,9 @@ from harness.core.errors import UsageError
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.transactions import TXN, Step
 from harness.core.values import Value
-from harness.target.adapters.etcd_store import EtcdStore
-from harness.target.adapters.etcd_transactions import EtcdClient
-from harness.target.adapters.versioned import InDoubt, Refused
+from harness.target.adapters.systems.etcd_store import EtcdStore
+from harness.target.adapters.systems.etcd_transactions import EtcdClient
+from harness.target.adapters.systems.versioned import InDoubt, Refused
 
 
 @dataclass

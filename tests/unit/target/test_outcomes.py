@@ -25,14 +25,14 @@ from nats.js.api import DEFAULT_PREFIX
 
 from harness.core.cluster import Cluster
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
-from harness.target.adapters import nats as nats_adapter
-from harness.target.adapters.client_node import Node
-from harness.target.adapters.nacos import AnyNode
-from harness.target.adapters.nats import Bucket, Quorum
-from harness.target.adapters.postgresql import Table
-from harness.target.adapters.redis import Store
-from harness.target.adapters.user_client import UserClient
-from harness.target.adapters.zookeeper import Plain
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.user_client import UserClient
+from harness.target.adapters.systems import nats as nats_adapter
+from harness.target.adapters.systems.nacos import AnyNode
+from harness.target.adapters.systems.nats import Bucket, Quorum
+from harness.target.adapters.systems.postgresql import Table
+from harness.target.adapters.systems.redis import Store
+from harness.target.adapters.systems.zookeeper import Plain
 
 CLUSTER = cast(Cluster, SimpleNamespace(address=lambda node, port: ("127.0.0.1", port)))
 WRITE, CAS, READ = Call("write", "x", 2), Call("cas", "x", (1, 2)), Call("read", "x")
@@ -291,7 +291,7 @@ def test_errors_of_pysyncobj(monkeypatch: pytest.MonkeyPatch) -> None:
     library.FAIL_REASON = SimpleNamespace(**reasons)
     library.SyncObjException = type("SyncObjException", (Exception,), {"errorCode": None})
     monkeypatch.setitem(sys.modules, "pysyncobj", library)
-    name = "harness.target.adapters.pysyncobj_node"
+    name = "harness.target.adapters.systems.pysyncobj_node"
     monkeypatch.delitem(sys.modules, name, raising=False)
     handler = importlib.import_module(name).Handler
     monkeypatch.delitem(sys.modules, name)

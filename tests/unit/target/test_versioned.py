@@ -17,7 +17,13 @@ from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, Completion, Outcome
 from harness.core.values import freeze
 from harness.target.adapters.http import Broken, NotSent
-from harness.target.adapters.versioned import Change, InDoubt, Refused, Versioned, VersionedClient
+from harness.target.adapters.systems.versioned import (
+    Change,
+    InDoubt,
+    Refused,
+    Versioned,
+    VersionedClient,
+)
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 CERTAIN: list[Exception] = [NotSent("connection refused"), Refused("no such request")]

@@ -1,0 +1,1 @@
+"""Provides the data folders of the nodes, and injects faults into them."""

@@ -1,0 +1,1 @@
+"""Builds the network of the nodes, and injects faults into it."""

@@ -1,0 +1,52 @@
+"""Describes to which nodes the servers of this agent talk, for the request ``connections``."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from harness.agent.machines import Machine
+from harness.agent.network.sockets import ServerSockets, datagram_senders
+
+MAX_CONNECTIONS = 1000
+"""A server of the user may have far more clients than fit into an answer."""
+
+
+async def describe(
+    machine: Machine, nodes: Mapping[str, str], spared: Collection[int], listen_s: float
+) -> dict[str, Any] | None:
+    """The connections of one server (docs/agent-protocol.md). None if the kernel hides them.
+
+    ``nodes`` maps addresses to their nodes. No rule applies to the ``spared`` ports.
+    """
+    try:
+        found, senders = ServerSockets(machine), set()
+        if listen_s and found.udp_ports:
+            senders = await datagram_senders(machine, found.udp_ports, listen_s)
+    except OSError:
+        return None
+    others = {address: node for address, node in nodes.items() if node != machine.node}
+    peer = {
+        it: others[it.remote[0]]
+        for it in found.tcp + found.closed
+        if it.remote[0] in others and it.remote[1] not in spared and it.local[1] not in spared
+    }
+    own = {it for it in peer if it.inode or it.local[1] in found.ports}
+    return {
+        "ports": sorted(found.ports),
+        "peers": sorted({peer[it] for it in own} | {others[it] for it in senders & {*others}}),
+        "called": sorted({(peer[it], it.remote[1]) for it in peer.keys() - own}),
+        "open": [
+            {
+                "local": "{}:{}".format(*it.local),
+                "remote": "{}:{}".format(*it.remote),
+                "peer": peer.get(it),
+                "accepted": it.local[1] in found.ports,
+                "data_ms": it.data_ms,
+                "ack_ms": it.ack_ms,
+                "sent": it.sent,
+                "received": it.received,
+            }
+            for it in found.established()[:MAX_CONNECTIONS]
+        ],
+    }

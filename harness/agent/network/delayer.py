@@ -1,0 +1,241 @@
+"""The helper process that delays, drops, changes and holds packets, and counts them.
+
+The agent sends requests as JSON. There are four kinds:
+
+- An object maps the addresses of all senders to their names.
+- A list with one object for each receiving node sets the behaviour of all links. The object maps a
+  sender's name to the non-default fields of a :class:`Behaviour`.
+- A list of three items releases packets that a link holds: the index of the receiving node, the
+  name of the sender, and the number of packets. Null as the number means all packets.
+- Null changes nothing. It only asks for the counts.
+
+The answer is always a list with one object for each receiving node. The object maps a sender's
+name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
+``corrupted``, ``limited`` by the rate, ``held`` and ``released``. ``waited_ns`` is the total time
+for which the released packets were held.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+import socket
+import time
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from harness.agent.helper import Action, Timers, serve
+from harness.agent.machines import Behaviour
+from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
+from harness.agent.network.packet_corruption import with_checksum, with_flipped_bit
+
+_RECEIVE = 1 << 17
+"""The size of the receive buffer, in bytes. Every message of the kernel about a packet fits."""
+_BATCH = 128
+BUFFER_NS = 500_000_000
+"""How long a packet may wait at most until a link with a rate limit sends it.
+
+A packet that would have to wait longer is dropped, because the link's buffer is full.
+"""
+
+
+@dataclass(frozen=True)
+class Fate:
+    """What happens to one packet.
+
+    Attributes:
+        delay_ns: how long it is delayed. None: it is dropped.
+        copy_delay_ns: how long its duplicate is delayed. None: there is no duplicate.
+        corrupt: whether one of its bits is flipped.
+    """
+
+    delay_ns: int | None = 0
+    copy_delay_ns: int | None = None
+    corrupt: bool = False
+
+
+PASSES = Fate()
+LOST = Fate(None)
+
+
+class IncomingLinks:
+    """Decides what happens to packets on the links to one node. Holds and counts them.
+
+    It does no input or output. ``uniform`` returns numbers in [0, 1) and is the only source of
+    randomness.
+    """
+
+    def __init__(self, uniform: Callable[[], float] = random.random) -> None:
+        self._uniform = uniform
+        self._behaviours: Mapping[str, Behaviour] = {}
+        self._idle_from_ns: dict[str, int] = {}
+        """Sender → when a link with a rate limit has sent everything in its buffer."""
+        self._held: defaultdict[str, deque[tuple[int, Action]]] = defaultdict(deque)
+        """Sender → its held packets: since when each is held, and the action that forwards it."""
+        self.counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
+        self.senders: Mapping[str, str] = {}
+        """Address → the name of the sender that has it."""
+
+    def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
+        """Sets how the packets of each sender are treated.
+
+        Packets that are already delayed keep their delay. If the new behaviour of a link is not to
+        hold packets, those that it has held so far are forwarded.
+        """
+        self._behaviours = behaviours
+        for source in self._held:
+            if source not in behaviours or not behaviours[source].holds:
+                self.release(source, None, now_ns)
+
+    def deliver(self, source: str, forward: Action, now_ns: int) -> None:
+        """Forwards a packet whose delay is over, or holds it if the link holds packets."""
+        behaviour = self._behaviours.get(source)
+        if behaviour is None or not behaviour.holds:
+            forward()
+            return
+        self._held[source].append((now_ns, forward))
+        self.counts[source]["held"] += 1
+
+    def release(self, source: str, packets: int | None, now_ns: int) -> None:
+        """Forwards held packets of the sender ``source``, the oldest first.
+
+        ``packets`` is the number of packets to forward. None means all.
+        """
+        held = self._held[source]
+        for _ in range(len(held) if packets is None else min(packets, len(held))):
+            since_ns, forward = held.popleft()
+            forward()
+            self.counts[source].update(released=1, waited_ns=now_ns - since_ns)
+
+    def decide(self, source: str, size: int, now_ns: int) -> Fate:
+        """Decides what happens to a packet of ``size`` bytes, and counts it."""
+        behaviour = self._behaviours.get(source)
+        if behaviour is None:
+            return PASSES
+        uniform, counts = self._uniform, self.counts[source]
+        if behaviour.loss and uniform() < behaviour.loss:
+            counts["lost"] += 1
+            return LOST
+        jitter_ns = (2 * uniform() - 1) * behaviour.jitter_ns if behaviour.jitter_ns else 0
+        counts["limited"] += behaviour.bytes_per_s > 0
+        sending_ns = self._sending_ns(source, behaviour.bytes_per_s, size, now_ns)
+        if sending_ns is None:
+            return LOST
+        chances = behaviour.corrupt, behaviour.duplicate, behaviour.reorder
+        corrupt, duplicate, reorder = (chance > 0 and uniform() < chance for chance in chances)
+        counts["delayed"] += behaviour.delay_ns > 0 or behaviour.jitter_ns > 0
+        counts.update(corrupted=corrupt, duplicated=duplicate, reordered=reorder)
+        delay_ns = max(0, behaviour.delay_ns + int(jitter_ns)) + sending_ns
+        copy_delay_ns = delay_ns + self._late_ns(behaviour) if duplicate else None
+        delay_ns += self._late_ns(behaviour) if reorder else 0
+        return Fate(delay_ns, copy_delay_ns, corrupt)
+
+    def _sending_ns(self, source: str, bytes_per_s: int, size: int, now_ns: int) -> int | None:
+        """The time until a link has sent a new packet at its rate limit. 0 if there is no limit.
+
+        None if the link's buffer is full, so that the packet is dropped.
+        """
+        if not bytes_per_s:
+            return 0
+        begin = max(now_ns, self._idle_from_ns.get(source, 0))
+        if begin - now_ns > BUFFER_NS:
+            return None
+        self._idle_from_ns[source] = begin + size * 1_000_000_000 // bytes_per_s
+        return self._idle_from_ns[source] - now_ns
+
+    def _late_ns(self, behaviour: Behaviour) -> int:
+        """A random extra delay: exponentially distributed with the mean ``late_ns``."""
+        return int(-math.log(1 - self._uniform()) * behaviour.late_ns)
+
+
+def answer(nodes: Sequence[IncomingLinks], request: Any) -> list[Mapping[str, Counter[str]]]:
+    """Handles a request of the agent and returns all counts."""
+    now_ns = time.monotonic_ns()
+    if isinstance(request, dict):
+        for links in nodes:
+            links.senders = request
+    elif request and isinstance(request[0], int):
+        index, source, packets = request
+        nodes[index].release(source, packets, now_ns)
+    elif request:
+        for links, fields in zip(nodes, request):
+            behaviours = {source: Behaviour(**each) for source, each in fields.items()}
+            links.set_behaviours(behaviours, now_ns)
+    return [links.counts for links in nodes]
+
+
+class _NodeQueue(IncomingLinks):
+    """Receives the packets to one node from the kernel's queue, and forwards or drops them.
+
+    ``queue`` is the file descriptor of that queue. ``raw4`` and ``raw6`` are those of raw
+    sockets in the node, which send the duplicates for IPv4 and IPv6.
+    """
+
+    def __init__(self, queue: int, raw4: int, raw6: int, timers: Timers) -> None:
+        super().__init__()
+        self._queue = socket.socket(fileno=queue)
+        self._raw4, self._raw6 = socket.socket(fileno=raw4), socket.socket(fileno=raw6)
+        for each in (self._queue, self._raw4, self._raw6):
+            each.setblocking(False)
+        self._timers = timers
+
+    def receive(self) -> None:
+        """Handles the packets that have arrived in the queue."""
+        with suppress(BlockingIOError):
+            for _ in range(_BATCH):
+                data = self._queue.recv(_RECEIVE)
+                now = time.monotonic_ns()
+                for packet in packets(data):
+                    self._handle(packet, now)
+
+    def _handle(self, packet: Packet, now_ns: int) -> None:
+        source = self.senders.get(packet.source, "")
+        fate = self.decide(source, len(packet.payload), now_ns)
+        if fate.delay_ns is None:
+            self._send_verdict(verdict(packet, accept=False))
+            return
+        changed = with_flipped_bit(packet, random.random) if fate.corrupt else None
+        message = verdict(packet, accept=True, payload=changed)
+        forward = partial(self._send_verdict, message)
+        self._forward_later(source, forward, now_ns, fate.delay_ns)
+        if fate.copy_delay_ns is not None:
+            copy = changed or with_checksum(packet)
+            forward = partial(self._send_copy, packet.family, copy)
+            self._forward_later(source, forward, now_ns, fate.copy_delay_ns)
+
+    def _forward_later(self, source: str, forward: Action, now_ns: int, delay_ns: int) -> None:
+        if delay_ns:
+            due_ns = now_ns + delay_ns
+            self._timers.add(due_ns, partial(self.deliver, source, forward, due_ns))
+        else:
+            self.deliver(source, forward, now_ns)
+
+    def _send_verdict(self, message: bytes) -> None:
+        # The kernel returns an error if the packet no longer exists.
+        with suppress(OSError):
+            self._queue.send(message)
+
+    def _send_copy(self, family: int, copy: bytes) -> None:
+        # The node sends the copy to itself. It arrives over the loopback device, whose packets the
+        # firewall rule does not put into the queue.
+        raw = self._raw6 if family == socket.AF_INET6 else self._raw4
+        with suppress(OSError):
+            raw.sendto(copy, (addresses(family, copy)[1], 0))
+
+
+def main(descriptors: Sequence[int]) -> None:
+    """Runs the helper process until the agent closes the connection.
+
+    ``descriptors`` are inherited file descriptors: the socket to the agent, then for each node its
+    packet queue and its two raw sockets.
+    """
+    agent, *others = descriptors
+    timers = Timers()
+    triples = zip(others[::3], others[1::3], others[2::3])
+    nodes = {it[0]: _NodeQueue(*it, timers) for it in triples}
+    receive = {queue: node.receive for queue, node in nodes.items()}
+    serve(agent, partial(answer, tuple(nodes.values())), receive, timers)

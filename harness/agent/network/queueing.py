@@ -1,0 +1,212 @@
+"""Delays, drops and changes packets on links between nodes.
+
+A firewall rule in the receiving node puts the packets of a sender into a queue (NFQUEUE). A helper
+process (:mod:`.delayer`) returns each packet when its delay is over, or drops it. The
+rule has the option ``bypass``, so packets pass if the helper is dead.
+
+The queue is in the receiving node, because in the sending node a waiting packet would count as
+unsent data of its socket. TCP would then send less (TCP small queues), so a delay would also reduce
+throughput.
+
+To duplicate a packet, the helper sends a copy over the loopback device of the receiving node. The
+firewall rule does not apply to this device.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import asdict
+from pathlib import Path
+
+from harness.agent import linux
+from harness.agent.helper import Helper
+from harness.agent.machines import Behaviour, Link, Machine
+from harness.agent.network import nfqueue, rules
+from harness.agent.network.ruleset import Rules, Senders, uses_ipv6
+from harness.agent.tools import ToolFailed
+
+Counts = dict[Link, Counter[str]]
+"""Link → how many packets were ``delayed``, ``lost`` and so on.
+
+:mod:`harness.agent.network.delayer` lists all of these counts.
+"""
+_IPV6 = Path("/proc/net/if_inet6")
+
+
+def why_unavailable(guard: rules.Guard = rules.UNGUARDED) -> str | None:
+    """The reason why packets cannot be queued here. None if they can.
+
+    Tries it in a temporary network namespace.
+    """
+    try:
+        rules.pick(rules.SHAPE, guard=guard)
+        with linux.in_temporary_netns():
+            nfqueue.Queue().close()
+            _raw_socket(socket.AF_INET).close()
+    except (ToolFailed, OSError) as error:
+        return str(error)
+    return None
+
+
+def _raw_socket(family: int) -> socket.socket:
+    """A socket that sends packets together with their IP headers."""
+    return socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_RAW)
+
+
+class Shaper:
+    """Applies a :class:`Behaviour` to the packets of some links. All other packets pass unchanged.
+
+    One helper process serves all nodes. The helper and the firewall rules are created when a link
+    gets a behaviour for the first time. They stay until the agent and the nodes end.
+    """
+
+    def __init__(self, nodes: Sequence[Machine], senders: Senders, guard: rules.Guard) -> None:
+        self._guard = guard
+        self._machines = {machine.node: machine for machine in nodes}
+        self._senders = senders
+        self._rules: Rules | None = None
+        self._helper: Helper | None = None
+        self._links: Mapping[Link, Behaviour] = {}
+        self._counts: Counts = {}
+        """The counts of the current helper, as of its last answer."""
+        self._earlier_counts: Counts = {}
+        """The counts of all helpers before it."""
+
+    def prepare(self) -> Rules:
+        """Creates the empty rules and the helper. On a busy machine, this takes seconds."""
+        if self._rules is None:
+            tool, _ = rules.pick(rules.SHAPE, ipv6=uses_ipv6(self._senders), guard=self._guard)
+            self._rules = Rules(tool, rules.SHAPE, self._machines.values(), self._senders)
+            self._ask(None)
+        return self._rules
+
+    def shape(self, links: Mapping[Link, Behaviour]) -> None:
+        """Sets the behaviour of these links, and removes it from all others."""
+        if not links and self._rules is None:
+            return
+        queueing = self.prepare()
+        self._links = dict(links)
+        wanted: dict[str, dict[str, object]] = {node: {} for node in self._machines}
+        for (source, to), behaviour in links.items():
+            fields = {name: value for name, value in asdict(behaviour).items() if value}
+            wanted[to][source] = fields
+        names = {address: node for node, own in self._senders.items() for address in own}
+        # The helper must know the behaviours before the rules send packets to it.
+        try:
+            self._ask(names)
+        except ToolFailed:
+            # The helper had died. This starts another one.
+            self._ask(names)
+        self._ask(list(wanted.values()))
+        queueing.set(dict.fromkeys(links, "queue"))
+
+    def release(self, link: Link, packets: int | None) -> None:
+        """Forwards packets that a link holds, the oldest first.
+
+        ``packets`` is the number of packets to forward. None means all.
+
+        Raises:
+            ToolFailed: the helper has died.
+        """
+        if self._helper is not None:
+            index = list(self._machines).index(link[1])
+            self._ask([index, link[0], packets])
+
+    def counts(self) -> Counts:
+        """How many packets of each link were delayed, lost and so on until now.
+
+        Links that were never shaped may be missing.
+
+        Raises:
+            ToolFailed: the helper has died, so the links do not behave as they should.
+        """
+        if self._rules is not None:
+            self._rules.check_lease()
+        try:
+            if self._helper is not None:
+                self._ask(None)
+        except ToolFailed:
+            if self._links:
+                raise
+        now, before, none = self._counts, self._earlier_counts, Counter[str]()
+        return {link: now.get(link, none) + before.get(link, none) for link in {*now, *before}}
+
+    def _ask(self, request: object) -> None:
+        """Sends a request to the helper and stores the counts from its answer."""
+        if self._helper is None:
+            self._helper = self._start()
+        try:
+            answer = self._helper.ask(request)
+        except ToolFailed:
+            self._end()
+            raise
+        self._counts = {
+            (source, node): Counter(counts)
+            for node, sources in zip(self._machines, answer)
+            for source, counts in sources.items()
+        }
+
+    def _end(self) -> None:
+        """Ends the helper and keeps its counts."""
+        if self._helper is not None:
+            self._helper.close()
+            self._helper = None
+        for link, counts in self._counts.items():
+            self._earlier_counts[link] = self._earlier_counts.get(link, Counter()) + counts
+        self._counts = {}
+
+    def reattach(self, machine: Machine) -> None:
+        """Shapes packets again after a container was restarted with a new network namespace.
+
+        Creates the firewall rules in the new namespace. Ends the helper process, because it has no
+        packet queue in the new namespace. The next request starts a new helper, which has a queue
+        in every node.
+        """
+        if self._helper is not None:
+            self.counts()
+            self._end()
+        self._machines[machine.node] = machine
+        if self._rules is not None:
+            self._rules.reattach(machine)
+
+    def forget(self, node: str) -> None:
+        """Shapes no more packets to a node. The next request starts a helper without its queue."""
+        self._end()
+        del self._machines[node]
+        self._links = {link: it for link, it in self._links.items() if link[1] != node}
+        if self._rules is not None:
+            self._rules.forget(node)
+
+    def move(self, senders: Senders) -> None:
+        """Updates the helper and the firewall rules after addresses have changed."""
+        self._senders = senders
+        if self._rules is not None:
+            self._rules.senders = senders
+            self.shape(self._links)
+
+    def renew(self) -> None:
+        """Renews the lease of the firewall rules."""
+        if self._rules is not None:
+            self._rules.renew()
+
+    def remove(self) -> None:
+        """Removes the firewall rules. This is only necessary in containers that continue to run."""
+        if self._rules is not None:
+            self._rules.remove()
+
+    def _start(self) -> Helper:
+        """Starts a helper that has a packet queue and raw sockets in every node."""
+        # A kernel without IPv6 has no sockets for it, and no packets that need one.
+        families = socket.AF_INET, socket.AF_INET6 if _IPV6.exists() else socket.AF_INET
+        with ExitStack() as stack:
+            sockets: list[int] = []
+            for machine in self._machines.values():
+                with linux.in_netns(machine.netns):
+                    queue = nfqueue.Queue()
+                    raws = [stack.enter_context(_raw_socket(it)) for it in families]
+                stack.callback(queue.close)
+                sockets += [queue.socket.fileno(), *(it.fileno() for it in raws)]
+            return Helper("network.delayer", "delays packets", sockets)

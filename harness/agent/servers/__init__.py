@@ -1,0 +1,1 @@
+"""Finds, starts, stops and limits the servers of the nodes."""

@@ -1,0 +1,1 @@
+"""Runs the checks on a run or a recorded history, and decides the outcome."""

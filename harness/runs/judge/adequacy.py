@@ -1,0 +1,295 @@
+"""Decides whether a run tested enough, so that an inconclusive run does not look like success.
+
+A run without a violation proves nothing if no fault took effect, or if no operation succeeded
+during the faults.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+
+from harness.checker.checks.results import counted
+from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
+from harness.core.faults import FaultRecord
+from harness.core.operations import BLIND, READS, History, Operation, Outcome, is_answer
+from harness.core.plan import RunSpec
+from harness.core.run import Adequacy, RunRecord
+from harness.core.steps import only_reads
+from harness.core.transactions import TXN
+from harness.histories.statuses import Status, status_of
+from harness.runs.judge import transaction_adequacy
+
+STOPPING = frozenset(
+    {"kill", "pause", "power", "churn", "crash"}
+    | {"comeback", "deposed", "survivors", "bounce", "handover", "steady"}
+    | {"unaware", "rivals", "laggard", "idle", "stalemate", "backlog", "shuffle"}
+)
+"""Faults that stop the server of each node that they hit, or cut the node off from all others."""
+
+MAX_INEFFECTIVE_SHARE = 0.1
+"""If a larger share of the faults has no effect, the run is inconclusive.
+
+A few faults without effect are normal. For example, a fault that targets the leader has no effect
+while there is no leader.
+"""
+
+MIN_OK_SHARE = 0.02
+"""If a smaller share of the operations succeeds during faults, the run is inconclusive."""
+
+MIN_OK_DURING = 10
+"""With fewer answers during all faults together, the run is inconclusive."""
+
+FEW_OK, FEW_OK_SHARE = 30, 0.1
+"""Fewer answers during faults suffice only if they are this share of the calls."""
+
+MAX_UNREAD_SHARE = 0.1
+"""If the final reads leave out a larger share of the keys, the run is inconclusive."""
+
+MIN_WRITES = 10
+"""With fewer successful writes the run is inconclusive."""
+
+_WORDS = ("ok", "failed", "unknown")
+
+
+def adequacy(record: RunRecord) -> Adequacy:
+    """Checks that faults took effect, and that operations succeeded during and after them.
+
+    The figures in the result are numbers of operations and faults.
+
+    Figures:
+        operations: all operations.
+        ok, failed, unknown: the operations with each outcome.
+        faults, proven: all faults, and those that took effect.
+        during_faults: operations that began during a fault that took effect.
+        ok_during: operations that began and succeeded during a fault that took effect. If there is
+            no such fault, the others count.
+        answered_during: the same, with those that failed because of the state of their object.
+        ok_after: operations that began after the last fault and succeeded.
+        final_keys: keys with acknowledged changes that were to be read at the end.
+        unread_keys: those of them that no node returned.
+        F1.ok, F1.failed, F1.unknown: operations that began during fault F1, by their outcome.
+    """
+    figures = _figures(record)
+    if record.noticed is not None and record.noticed.stopped:
+        # The live check ended the run because of a violation, so enough was tested.
+        return Adequacy((), figures)
+    return Adequacy(tuple(_reasons(record, figures)), figures)
+
+
+def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
+    spec = record.plan.spec if record.plan else RunSpec()
+    if not figures["ok"]:
+        yield nothing_succeeded(figures["operations"])
+    elif unwritten := _too_few_writes(record):
+        yield unwritten
+    elif unseen := transaction_adequacy.doubt(record):
+        yield unseen
+    elif figures["ok"] < spec.min_operations:
+        yield f"{few(figures['ok'])} succeeded, fewer than {spec.min_operations:,}"
+    if figures["unread_keys"] > MAX_UNREAD_SHARE * figures["final_keys"]:
+        yield Adequacy(figures=figures).unread
+    if gone := [
+        it for it in _unread(record.history.operations) if status_of(it.error) is Status.MISSING
+    ]:
+        yield (
+            f"the final read of {gone[0].call.key} failed with “{gone[0].error}”, so its data may "
+            "be lost. The client must return None if a key has no value"
+        )
+    asked = record.plan.spec.nemeses if record.plan else ()
+    # The end of the load often stops a fault. That counts only if its nemesis had no other.
+    in_time = {fault.kind for fault in record.faults if not fault.is_too_late}
+    faults = [it for it in record.faults if not (it.is_too_late and it.kind in in_time)]
+    seen = {fault.kind for fault in faults}
+    for name in asked:
+        if name.partition(":")[0] not in seen:
+            yield f"no {name} fault was injected, because the load was too short"
+    doubts = {
+        fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
+        for fault in faults
+    }
+    failed = [fault for fault in faults if doubts[fault.id]]
+    harmless = len(failed) <= MAX_INEFFECTIVE_SHARE * len(faults) and all(
+        it.undone for it in failed
+    )
+    for fault in faults:
+        yield from () if harmless else doubts[fault.id]
+        ok = figures.get(f"{fault.id}.ok", 0)
+        if fault.began_ns is not None and ok < spec.min_ok_during:
+            yield (
+                f"{few(ok)} succeeded during {fault.id} {fault.kind} ({fault.words}), fewer than "
+                f"{spec.min_ok_during:,}"
+            )
+    if not record.faults or not figures["ok"]:
+        return
+    nodes = record.plan.nodes if record.plan else ()
+    during, ok = figures["during_faults"], figures["ok_during"]
+    # Without a majority many systems cannot serve. Such a fault tests which data the servers have
+    # afterwards.
+    if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in faults):
+        # A script or a shrunk plan has only the calls that a violation needs.
+        is_usual = (record.plan is None or record.plan.follows) and not spec.min_ok_during
+        needed = max(MIN_OK_DURING, min(FEW_OK, FEW_OK_SHARE * during)) if is_usual else 1
+        if not ok:
+            yield "no operation succeeded while a fault was in force"
+        elif figures["answered_during"] < needed or ok < MIN_OK_SHARE * during:
+            yield f"only {ok:,} of {during:,} operations succeeded while a fault was in force"
+    if figures["ok_after"] < spec.min_ok_after:
+        few_words = few(figures["ok_after"])
+        least = f", fewer than {spec.min_ok_after:,}" if spec.min_ok_after > 1 else ""
+        yield f"{few_words} succeeded after the last fault{least}"
+
+
+def _too_few_writes(record: RunRecord) -> str:
+    """A message that the history proves little, because too few writes succeeded.
+
+    Empty if there were enough. A script has only the calls that a violation needs, so one write is
+    enough for it.
+    """
+    writes = of_form(record.history.operations, lambda it: it.call.f not in READS)
+    if TXN in record.history.called():
+        writes = of_form(writes, lambda it: not only_reads(it.call))
+    succeeded, _, _ = History(writes).outcomes()
+    if not writes:
+        return "nothing was written, only read"
+    if not succeeded:
+        ((error, count),) = Counter(it.error for it in writes).most_common(1)
+        return f"no write succeeded ({count:,} × {error})"
+    least = 1 if record.plan and record.plan.script else MIN_WRITES
+    words = f"{counted(succeeded, 'write')} succeeded, fewer than {least}"
+    return words if succeeded < least else ""
+
+
+def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
+    """Whether a fault stopped at least this number of servers, or separated all of them."""
+    if fault.kind == "partition":
+        return fault.resolved.get("shape") == "all"
+    return fault.kind in STOPPING and len({*nodes} & {*fault.hit}) >= number
+
+
+def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
+    """Whether a fault had no effect while another one kept servers from sending or writing.
+
+    This is no reason to doubt the run, if another fault of the same nemesis took effect.
+    """
+    if fault.took_effect.holds or fault.began_ns is None or not fault.healed.holds:
+        return False
+    effective = [it for it in faults if it.took_effect.holds]
+    return any(it.kind == fault.kind for it in effective) and any(
+        it.kind in STOPPING and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
+        for it in effective
+    )
+
+
+def nothing_compared(operations: Sequence[Operation]) -> str:
+    """A message that the history proves little, because it has only writes or only reads.
+
+    Empty if it has both.
+    """
+    if all(it.call.f in BLIND for it in operations if it.outcome is Outcome.OK):
+        return "nothing was read, only written"
+    if all(it.call.f in READS for it in operations):
+        return "nothing was written, only read"
+    return ""
+
+
+def no_read_answered(operations: Sequence[Operation]) -> str:
+    """A message that there were reads, but only writes succeeded. Empty if this is not so."""
+    blind = all(it.call.f in BLIND for it in operations if it.outcome is Outcome.OK)
+    return "no read succeeded" if blind and any(it.call.f in READS for it in operations) else ""
+
+
+def nothing_succeeded(operations: int) -> str:
+    """A message that no operation in the history is known to have succeeded."""
+    if not operations:
+        return "it has no operations"
+    if operations == 1:
+        return "its only operation was not acknowledged"
+    return f"none of {operations:,} operations was acknowledged"
+
+
+def few(number: int) -> str:
+    """The number of operations in words: ``no operation``, ``3 operations``."""
+    return counted(number, "operation") if number else "no operation"
+
+
+def _fault_reasons(fault: FaultRecord) -> Iterator[str]:
+    """Yields the reasons why a fault makes the run inconclusive.
+
+    If the fault was meant for the leader, ``fault.resolved["leader"]`` is the leader's name, or
+    None if there was no leader.
+    """
+    who = f"{fault.id} {fault.kind}"
+    if fault.began_ns is None:
+        yield f"{who}: {fault.error or 'was not injected'}"
+        return
+    if not fault.took_effect.holds:
+        yield f"{who} ({fault.words}) had no effect: {fault.took_effect.words}"
+    if not fault.healed.holds:
+        yield f"{who} ({fault.words}) was not undone: {fault.healed.words}"
+    if "leader" in fault.resolved:
+        leader = fault.resolved["leader"]
+        if leader is None:
+            yield f"{who} ({fault.words}) was meant for the leader, but there was none"
+        elif fault.hit and leader not in fault.hit:
+            yield f"{who} ({fault.words}) was meant for the leader, {leader}, but hit another node"
+
+
+def _final(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """The final reads of keys with acknowledged changes. Other keys have nothing to lose."""
+    simple = of_form(operations, lambda it: it.call.f != TXN)
+    done = of_form(simple, lambda it: it.call.f not in READS and it.outcome is Outcome.OK)
+    changed = {it.call.key for it in distinct(done, "key")}
+    return having(of_form(operations, lambda it: it.final), "key", changed)
+
+
+def _unread(operations: Sequence[Operation]) -> list[Operation]:
+    """The final reads of the keys that no node returned."""
+    final = _final(operations)
+    read = {it.call.key for it in final if is_answer(it.outcome, it.error)}
+    return [it for it in final if it.call.key not in read]
+
+
+def _outcomes(operations: Sequence[Operation], prefix: str = "") -> dict[str, int]:
+    counts = zip(_WORDS, History(operations).outcomes(), strict=True)
+    return {prefix + word: count for word, count in counts}
+
+
+def _number_within(operations: Sequence[Operation], spans: Sequence[tuple[int, int | None]]) -> int:
+    """The number of operations that began and ended within one of the periods."""
+    count = latest = 0
+    ordered = sorted(spans, key=lambda it: it[0])
+    # Of the periods that had begun at the call of an operation, only the longest one matters.
+    for (since, until), following in zip_longest(ordered, (it[0] for it in ordered[1:])):
+        latest = max(latest, FOREVER if until is None else until)
+        called = called_within(operations, [(since, following)])
+        count += len(between(called, "end", high=latest - 1))
+    return count
+
+
+def _figures(record: RunRecord) -> dict[str, int]:
+    operations, faults = record.history.operations, record.faults
+    figures = {"operations": len(operations), **_outcomes(operations)}
+    figures["faults"] = len(faults)
+    figures["proven"] = sum(fault.took_effect.holds for fault in faults)
+    # From ``healing_ns`` on, the servers may work again.
+    spans = [
+        (fault, (fault.began_ns, fault.healing_ns or fault.ended_ns or None))
+        for fault in faults
+        if fault.began_ns is not None
+    ]
+    for fault, span in spans:
+        figures |= _outcomes(called_within(operations, [span]), f"{fault.id}.")
+    proven = [span for fault, span in spans if fault.took_effect.holds]
+    figures["during_faults"] = len(called_within(operations, proven))
+    ok = of_form(operations, lambda it: it.outcome is Outcome.OK and it.end is not None)
+    figures["ok_during"] = _number_within(ok, proven or [span for _, span in spans])
+    answers = of_form(operations, lambda it: is_answer(it.outcome, it.error))
+    figures["answered_during"] = _number_within(answers, proven or [span for _, span in spans])
+    healed = [it.ended_ns for it, _ in spans if it.ended_ns is not None]
+    figures["ok_after"] = len(between(ok, "start", low=max(healed))) if healed else 0
+    final, unread = transaction_adequacy.final_keys(operations)
+    figures["final_keys"] = len(final | {it.call.key for it in _final(operations)})
+    figures["unread_keys"] = len(unread | {it.call.key for it in _unread(operations)})
+    return figures

@@ -1,0 +1,308 @@
+"""Checks a recorded history. If its model is not given, it is derived from the history."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from harness.checker.checks.consistency import LinearizabilityCheck
+from harness.checker.checks.duplicates import DuplicateCheck, has_repeated_elements
+from harness.checker.checks.linearizability import DOUBTFUL, DOUBTFUL_KEYS, When, explaining
+from harness.checker.checks.locks import LeaseCheck, LockCheck
+from harness.checker.checks.revisions import RevisionCheck
+from harness.checker.checks.sums import SumCheck, comparable
+from harness.checker.checks.unique_ids import UniqueIdsCheck
+from harness.checker.checks.versions import UNCLEAR, VersionCheck
+from harness.checker.levels.precedences import renumbered_clients
+from harness.checker.models.guess import Guess, guess
+from harness.checker.models.registry import MODELS, parse_model
+from harness.core.columns import distinct, of_form, samples
+from harness.core.errors import UsageError
+from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
+from harness.core.operations import History, Outcome
+from harness.core.outcome import RunOutcome
+from harness.core.protocols import Checker, Evidence
+from harness.core.run import Ending
+from harness.core.text_numbers import with_equal_numbers, with_equal_steps, with_numbers
+from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
+from harness.core.values import Value
+from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
+from harness.histories.doubts import Doubt
+from harness.histories.formats import Recorded
+from harness.histories.function_names import with_known_functions
+from harness.histories.memory_cap import within_memory
+from harness.histories.spellings import with_plain_results
+from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
+
+
+def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a recorded history. ``path`` is the file that it comes from.
+
+    Raises:
+        UsageError: the model does not fit the history, or the verdict depends on the model.
+    """
+    choices = replace(choices, promise=OTHER_NAMES.get(choices.promise or "", choices.promise))
+    with within_memory(path):
+        return _judge_readings(path, recorded, choices)
+
+
+def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """A violation counts only if all readings of the file have one."""
+    judged = _judge(path, recorded, choices)
+    if judged.record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
+    for doubt in recorded.doubts():
+        outcome = _outcome_otherwise(doubt, path, recorded, choices)
+        late = outcome is RunOutcome.UNDECIDED
+        if outcome is RunOutcome.BROKEN or (
+            doubt.unlikely and not late and outcome is not RunOutcome.PASSED
+        ):
+            continue
+        head = "The limits were too low to decide whether there" if late else "There"
+        results = judged.record.results
+        decisive, _ = gravest(results) or (results[0], None)
+        words = (
+            f"{head} is a violation only if {doubt.assumption}. {doubt.advice} "
+            f"The violation: {decisive.reason}"
+        )
+        ending = Ending.of(RunOutcome.UNDECIDED, words)
+        return replace(judged, record=replace(judged.record, ending=ending))
+    return judged
+
+
+def _outcome_otherwise(
+    doubt: Doubt, path: Path, recorded: Recorded, choices: Choices
+) -> RunOutcome | None:
+    """The outcome for the other reading. None if it is unknown, or depends on the model."""
+    if doubt.otherwise is None:
+        return None
+    choices = replace(choices, model=doubt.model or choices.model)
+    try:
+        other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
+    except UsageError:
+        return None
+    return other.record.ending.outcome
+
+
+def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks one reading of a file."""
+    model, called = choices.model or recorded.header.model, recorded.history.called()
+    if model in (None, "bank") and {*called} >= {"transfer", "read"}:
+        return _judge_bank(path, recorded, choices)
+    transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
+    if TXN not in called and choices.promise == STRICT_SERIALIZABLE:
+        choices = replace(choices, promise=LINEARIZABLE)  # For single operations it is the same.
+    if (
+        transactions
+        or model in TRANSACTION_MODELS
+        or choices.promise in (*ISOLATION_LEVELS, *BETWEEN)
+    ):
+        from harness.runs.judge.transactions import judge_transactions  # Few files need it.
+
+        history = with_equal_steps(recorded.history, _least_texts(recorded))
+        recorded = replace(recorded, history=history)
+        return judge_transactions(path, recorded, choices, partial(_judge_object, path, recorded))
+    return _judge_object(path, recorded, choices)
+
+
+def _least_texts(recorded: Recorded) -> int:
+    """How many results must be texts to show that the system stores all numbers as text.
+
+    Clients in Clojure convert values on purpose, so a single text does not prove it.
+    """
+    return 1 if recorded.format.startswith(("json", "csv")) else 2
+
+
+def _judge_bank(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a history of Jepsen's bank."""
+    from harness.checker.checks.totals import TotalCheck  # Few files need it.
+
+    checker = TotalCheck(choices.promise or LINEARIZABLE)
+    timed = run_timed([checker], Evidence(recorded.history), choices)
+    return judged_history(path, recorded, "bank", timed, model_given=False)
+
+
+def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a history against the model of an object."""
+    model = choices.model or recorded.header.model
+    functions = None if model is None else parse_model(model).functions
+    history = with_known_functions(recorded.history, functions)
+    if recorded.format.partition(":")[0] in ("json", "csv"):
+        history = with_plain_results(history)
+    if recorded.format.startswith("csv") and "append" not in history.called():
+        history = with_numbers(history)  # A cell does not show whether 5 is a text.
+    recorded = replace(recorded, history=with_equal_numbers(history, _least_texts(recorded)))
+    if model is not None:
+        return _judge_as(model, path, recorded, choices)
+    if set(recorded.history.called()) == {"generate"}:
+        return _judge_as(None, path, recorded, choices, UniqueIdsCheck())
+    return _judge_guessed(path, recorded, choices)
+
+
+def _judge_guessed(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a history whose model is not given.
+
+    Raises:
+        UsageError: whether there is a violation depends on the model or on the initial state.
+    """
+    guessed = guess(recorded.history)
+    functions = parse_model(guessed.models[0]).functions
+    recorded = replace(recorded, history=with_known_functions(recorded.history, functions))
+
+    def judged_as(model: str) -> Judged:
+        return _judge_as(model, path, recorded, choices)
+
+    judged = judged_as(guessed.models[0])
+    if _is_broken(judged.record.results[1:]):
+        return judged  # These checks need no model.
+    if guessed.proves_violation and len(guessed.models) == 1:
+        return _without_doubt(judged, guessed.names[0], judged_as)
+    return _same_for_all_models(judged, guessed, judged_as)
+
+
+def _without_doubt(judged: Judged, name: str, judged_as: Callable[[str], Judged]) -> Judged:
+    """Returns the verdict for the model ``name`` with an unknown initial state, if it is certain.
+
+    Raises:
+        UsageError: the history passes only for an initial state that it may have produced itself.
+    """
+    figures = judged.record.results[0].figures
+    doubtful, keys = figures.get(DOUBTFUL), figures.get(DOUBTFUL_KEYS)
+    if judged.record.ending.outcome is not RunOutcome.PASSED or doubtful is None:
+        return judged
+    strict = judged_as(name).record
+    sentences = (
+        it.sentence
+        for it in strict.results[0].anomalies
+        if isinstance(keys, tuple) and it.key in keys
+    )
+    sentence = next(sentences, strict.ending.sentence)
+    raise UsageError(
+        f"{sentence.removesuffix('.')}. This is legal only if {doubtful}. Pass --model {name} if "
+        f"nothing was there at first, or --model {name}:initial=any."
+    )
+
+
+def _same_for_all_models(
+    judged: Judged, guessed: Guess, judged_as: Callable[[str], Judged]
+) -> Judged:
+    """Returns the verdict if it is the same for all models that fit the history.
+
+    ``judged`` is the verdict for the most permissive model.
+
+    Raises:
+        UsageError: there is a violation only for some models, or only for one initial state.
+    """
+    condition = guessed.condition or "if nothing was there at first"
+    if judged.record.ending.outcome is RunOutcome.PASSED and len(guessed.models) > 1:
+        judged = judged_as(guessed.models[-1])
+        condition = f"for the model {guessed.names[-1]}, not for {guessed.names[0]}"
+    if judged.record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    names = list(guessed.names)
+    if "initial" in MODELS[names[0]].options and judged.model == names[0]:
+        names.append(f"{names[0]}:initial=any")
+        anything = judged_as(names[-1])
+        if anything.record.ending.outcome is RunOutcome.BROKEN:
+            return anything
+    # The system may be correct, so the message does not begin with a violation.
+    sentence = judged.record.results[0].anomalies[0].sentence
+    if guessed.condition:
+        names.append("semaphore:permits=N")
+        if condition == guessed.condition:
+            condition += ", but not for a semaphore or a reentrant lock"
+    raise UsageError(
+        f"{sentence.removesuffix('.')}. This is wrong {condition}. Name the object with "
+        f"--model {' or --model '.join(names)}."
+    )
+
+
+def _is_broken(results: Sequence[CheckResult]) -> bool:
+    return worst(result.verdict for result in results) is Verdict.INVALID
+
+
+def _judge_as(
+    model: str | None,
+    path: Path,
+    recorded: Recorded,
+    choices: Choices,
+    checker: Checker | None = None,
+) -> Judged:
+    """Checks a history against a model. The default check is linearizability."""
+    history = recorded.history
+    if model is not None:
+        known = parse_model(model)
+        for f, index in history.called().items():
+            if f not in known.functions:
+                names = ", ".join(sorted(known.functions))
+                raise UsageError(
+                    f"{path}: event {index} is a {f!r}, but model {model} has only: {names}"
+                )
+    evidence = Evidence(history=history, nodes=recorded.header.nodes, model=model)
+    promise = choices.promise or LINEARIZABLE
+    levels: When = "never" if choices.verdict_only else "unless lost"
+    usual = LinearizabilityCheck(promise, choices.engine, levels, explain=not choices.verdict_only)
+    checkers = [checker or usual]
+    name = None if model is None else parse_model(model).name.partition(":")[0]
+    if name == "set" and has_repeated_elements(history):
+        checkers.append(DuplicateCheck())
+    if promise == LINEARIZABLE:
+        checkers += _further_checks(history, name)
+    counters = (
+        comparable(history) if promise == LINEARIZABLE and name in ("counter", "number") else []
+    )
+    checkers += [SumCheck()] if counters else []
+    timed = run_timed(checkers, evidence, choices)
+    warnings = _not_judged(history, timed[0], promise, sum(map(len, counters)))
+    recorded = replace(recorded, history=replace(history, warnings=(*history.warnings, *warnings)))
+    return judged_history(path, recorded, model, timed, model_given=choices.model is not None)
+
+
+def _not_judged(
+    history: History, results: Sequence[CheckResult], promise: str, sums: int
+) -> Iterator[str]:
+    """Warnings about what the checks leave out. ``sums`` results of increments are checked."""
+    for unclear in filter(None, (it.figures.get(UNCLEAR) for it in results)):
+        yield f"conditions that may count differently from the answers are not judged: {unclear}"
+    keys: set[Value] = set()
+    if len({type(it.call.key) for it in samples(history.operations)}) > 1:
+        keys = {it.call.key for it in distinct(history.operations, "key")}
+    if both := sorted(it for it in keys if isinstance(it, int) and str(it) in keys):
+        yield f'the keys {both[0]} and "{both[0]}" count as different objects'
+    if left := len(history.sums) - sums:
+        yield f"numbers that additions or deletes returned are not judged: {left:,}"
+    if promise == LINEARIZABLE:
+        return
+    if history.versions:
+        yield f"versions are judged only with --promise {LINEARIZABLE}"
+    if renumbered_clients(history.operations):
+        yield (
+            "after an unknown outcome a process counts as a new client, because it may have "
+            "reconnected: its order before and after this call is not judged"
+        )
+
+
+def _further_checks(history: History, model: str | None) -> list[Checker]:
+    """The checks of versions and fencing tokens, if the history has any.
+
+    The violations that they find do not depend on the initial state. Several clients can hold a
+    semaphore, so the results of its acquires are no fencing tokens.
+    """
+    checks: list[Checker] = [VersionCheck()] if history.versions else []
+    forms = samples(history.operations)
+    if any(it.position is not None for it in forms):
+        checks.append(RevisionCheck())
+    held = of_form(
+        history.operations, lambda it: it.call.f == "acquire" and it.outcome is Outcome.OK
+    )
+    named = all(it.call.value is not None for it in forms if it.call.f == "release")
+    if (
+        model != "semaphore"
+        and len(held) > 1
+        and all(type(it.result) is int for it in samples(held))
+    ):
+        checks.append(LeaseCheck() if model == "lease" or not named else LockCheck())
+    return checks

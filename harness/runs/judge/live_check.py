@@ -1,0 +1,249 @@
+"""The live check: searches for a violation while the run continues.
+
+It runs in its own process, so that it never delays the engine's event loop. The process reads
+history.jsonl while the engine writes it. The process ends when its standard input closes, which
+happens even if the harness is killed.
+
+A simulated run has its live check in the process of the harness. It cannot delay the run there,
+because virtual time does not pass during a search.
+
+    python -m harness.runs.judge.live_check HISTORY MODEL [ISOLATION_LEVEL]
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import select
+import signal
+import sys
+import time
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from math import inf
+from pathlib import Path
+
+from harness.checker.live import LiveCheck, LiveVerdict
+from harness.checker.live_transactions import LiveTransactions
+from harness.checker.models.registry import parse_model
+from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
+from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.operations import Complete, Invoke
+from harness.core.protocols import Limits, Workload
+from harness.core.run import Noticed
+from harness.engine.journal import Journal
+from harness.histories.tail import Tail
+from harness.store.codec import parse, to_json
+
+LIMITS = Limits(time_s=5.0, memory_bytes=512 << 20)
+"""Limits of the live check. The check after the run has higher ones."""
+
+NICE = 10
+"""The nice value of the process, so that the nodes and the clients have a higher priority."""
+
+READ_S = 0.05
+"""Seconds between two reads of the history."""
+
+LOOK_S, SHARE = 0.25, 4
+"""How often the live check searches for a violation.
+
+A search starts at least ``LOOK_S`` seconds after the start of the previous one. After a long search
+the pause is longer, so that searches take at most a quarter (1/``SHARE``) of the time.
+"""
+
+EVERY = 64
+"""The number of operations between two searches of the live check, if the run is simulated."""
+
+END_LIMIT_S = 2.0
+
+
+def judged_live(workload: Workload, checkers: Collection[str]) -> str | None:
+    """The model for the live check of a workload, or None if there is no live check.
+
+    One of the ``checkers`` must be linearizability or an isolation level. There is no live check if
+    the initial value is unknown, because a read that looks wrong may have returned this value.
+    """
+    if isolation_level(checkers):
+        return workload.model
+    model = workload.model if "linearizable" in checkers else None
+    return None if model is None or parse_model(model).initial_states is not None else model
+
+
+def isolation_level(checkers: Collection[str]) -> str:
+    """The isolation level among the names of some checks. Empty if there is none."""
+    return next((name for name in checkers if name in ISOLATION_LEVELS), "")
+
+
+def _live_check(model: str, level: str, limits: Limits) -> LiveCheck | LiveTransactions:
+    return LiveTransactions(model, level, limits) if level else LiveCheck(model, limits)
+
+
+@dataclass(slots=True)
+class InlineLiveChecker:
+    """The live check of a simulated run.
+
+    It does not depend on a clock, so a repeated run gives the same results.
+    """
+
+    model: str
+    keep_going: bool
+    level: str = ""
+    _search: LiveCheck | LiveTransactions = field(init=False)
+    _so_far: LiveVerdict = field(init=False)
+    _new: asyncio.Event = field(default_factory=asyncio.Event)
+    _ended: int = 0
+
+    def __post_init__(self) -> None:
+        # Only the amount of work limits the search, because a clock would make runs differ.
+        self._search = _live_check(self.model, self.level, replace(LIMITS, time_s=inf))
+
+    def __call__(self, event: RunEvent) -> None:
+        """Receives an event of the run. Searches after every :data:`EVERY` operations."""
+        if isinstance(event, Invoke | Complete):
+            self._search.feed(event)
+        if isinstance(event, Complete):
+            self._ended += 1
+            if self._ended % EVERY == 0:
+                self._so_far = self._search.check()
+                self._new.set()
+
+    async def until_stop(self, journal: Journal) -> None:
+        """Returns when a violation is found, so that the load can end.
+
+        Never returns if ``keep_going`` is set, because the load then continues after a violation.
+        """
+        observer = _Observer(journal, self.keep_going)
+        while True:
+            await self._new.wait()
+            self._new.clear()
+            if observer.take(self._so_far):
+                return
+
+
+@dataclass(frozen=True, slots=True)
+class LiveChecker:
+    """The live check in its own process. If that process ends early, the run continues."""
+
+    history: Path
+    model: str
+    keep_going: bool
+    level: str = ""
+
+    async def until_stop(self, journal: Journal) -> None:
+        """Returns when a violation is found, so that the load can end.
+
+        Never returns if ``keep_going`` is set, because the load then continues after a violation.
+        """
+        arguments = (str(self.history), self.model, self.level)
+        command = (sys.executable, "-m", "harness.runs.judge.live_check", *arguments)
+        try:
+            # In its own session it does not receive Ctrl-C.
+            process = await asyncio.create_subprocess_exec(
+                *command,
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.DEVNULL,
+                start_new_session=True,
+            )
+        except OSError as error:
+            journal.note(f"no live check: {error}")
+            return await _for_ever()
+        try:
+            observer = _Observer(journal, self.keep_going)
+            assert process.stdout is not None
+            async for line in process.stdout:
+                if observer.take(parse(line, LiveVerdict, "the search")):
+                    return None
+            journal.note("the live check has ended early; the check after the run decides")
+        finally:
+            await _end(process)
+        return await _for_ever()
+
+
+async def _for_ever() -> None:
+    await asyncio.Event().wait()
+
+
+async def _end(process: asyncio.subprocess.Process) -> None:
+    """Closes the input of the process, so that it ends. Kills it if it does not."""
+    assert process.stdin is not None
+    process.stdin.close()
+    with suppress(TimeoutError, asyncio.CancelledError):
+        async with asyncio.timeout(END_LIMIT_S):
+            await process.wait()
+            return
+    with suppress(ProcessLookupError):
+        process.kill()
+    await process.wait()
+
+
+@dataclass(slots=True)
+class _Observer:
+    """Publishes the results of the live check as events of the run."""
+
+    journal: Journal
+    keep_going: bool
+    _noticed: bool = False
+
+    def take(self, so_far: LiveVerdict) -> bool:
+        """Publishes a result. Returns whether the load must stop.
+
+        For the first violation, it also publishes a separate event.
+        """
+        now = self.journal.now()
+        behind = so_far.checked < len(self.journal.operations)
+        self.journal.publish(
+            JudgedSoFar(
+                now,
+                so_far.verdict,
+                so_far.checked,
+                max(0, now - so_far.at_ns) if behind else 0,
+                so_far.limit,
+            )
+        )
+        if so_far.violation is None or self._noticed:
+            return False
+        self._noticed = True
+        culprit = next(
+            item for item in reversed(self.journal.operations) if item.index == so_far.violation
+        )
+        noticed = Noticed(
+            culprit.index, culprit.call.key, culprit.end or 0, now, stopped=not self.keep_going
+        )
+        self.journal.publish(ViolationNoticed(now, noticed))
+        return not self.keep_going
+
+
+def follow(history: Path, model: str, level: str = "") -> None:
+    """Checks a growing history until standard input closes, and prints each new result.
+
+    Searches start at least ``LOOK_S`` seconds apart, and take at most 1/``SHARE`` of the time.
+    """
+    search, tail = _live_check(model, level, LIMITS), Tail()
+    due = 0.0
+    changed = False
+    with history.open("rb") as file:
+        while not select.select([sys.stdin], [], [], READ_S)[0]:
+            for event in tail.read(file.read()):
+                search.feed(event)
+                changed = True
+            began = time.monotonic()
+            if changed and began >= due:
+                changed = False
+                so_far = search.check()
+                os.write(sys.stdout.fileno(), to_json(so_far))
+                due = began + max(LOOK_S, SHARE * (time.monotonic() - began))
+                if so_far.violation is not None:
+                    due = inf
+
+
+def main() -> None:
+    """Runs the live check as a separate process."""
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    os.nice(NICE)
+    follow(Path(sys.argv[1]), *sys.argv[2:])
+
+
+if __name__ == "__main__":
+    main()

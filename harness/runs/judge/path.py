@@ -1,0 +1,82 @@
+"""Checks a stored run or a recorded history, as ``harness check`` does."""
+
+from __future__ import annotations
+
+import signal
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from harness.core.errors import OutOfTime, UsageError
+from harness.core.protocols import Limits
+from harness.histories.formats import read_history
+from harness.runs.judge.history import judge_history
+from harness.runs.judge.run_checks import Choices, Judged
+
+LONGEST_TIMER_S = 1e8
+
+
+def judge(path: Path, choices: Choices) -> Judged:
+    """Reads and checks a stored run or a recorded history.
+
+    The time limit is for all checks together, and includes the time for reading.
+
+    Raises:
+        UsageError: there is no such file, it is damaged, or the model is unclear. The message
+            begins with the path.
+        OutOfTime: the time limit was reached while reading.
+        KeyboardInterrupt: the user interrupted a check.
+    """
+    choices = replace(choices, limits=choices.limits.from_now())
+    judged = _judge(path, choices)
+    record = replace(judged.record, limits=choices.limits, check_options=choices.flags())
+    return replace(judged, record=record)
+
+
+def _judge(path: Path, choices: Choices) -> Judged:
+    try:
+        if path.is_dir():
+            # A file needs none of these modules, which load slowly.
+            from harness.runs.judge.stored_run import judge_run
+            from harness.store import is_run_folder, load_run
+
+            if is_run_folder(path):
+                with _in_time(path, choices.limits):
+                    record = load_run(path)
+                return judge_run(path, record, choices)
+        with _in_time(path, choices.limits):
+            recorded = read_history(path, choices.format)
+        return judge_history(path, recorded, choices)
+    except UsageError as error:
+        if str(error).startswith(str(path)):
+            raise
+        raise UsageError(f"{path}: {error}") from error
+
+
+@contextmanager
+def _in_time(path: Path, limits: Limits) -> Iterator[None]:
+    """Ends reading at the time limit. Only the main thread can do this, because it needs a signal.
+
+    Raises:
+        OutOfTime: the time limit was reached.
+    """
+
+    def stop(*_: object) -> None:
+        words = f"{path}: reading took longer than {limits.time_s:g} s. Raise the time limit."
+        raise OutOfTime(words)
+
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    before = signal.signal(signal.SIGALRM, stop)
+    left_s = min(max(limits.until - time.perf_counter(), 1e-6), LONGEST_TIMER_S)
+    others_s, _ = signal.getitimer(signal.ITIMER_REAL)
+    try:
+        signal.setitimer(signal.ITIMER_REAL, left_s)
+        yield
+    finally:
+        signal.signal(signal.SIGALRM, before)
+        signal.setitimer(signal.ITIMER_REAL, others_s)

@@ -1,0 +1,114 @@
+"""After the verdict, tries whether a SQL database repeats the anomalies of a run."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import threading
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.core.alarm import Alarm
+from harness.core.cluster import Cluster, Provision
+from harness.core.errors import HarnessError
+from harness.core.remote import OnOtherMachines
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly, Played
+from harness.engine import PreparedRun
+from harness.engine.conduct import in_control, releasing, start, stop_servers
+from harness.reports.isolation import isolation_of
+from harness.reports.script import playable
+from harness.runs.interruptible import Interruptible
+from harness.runs.plan.system import make_target
+from harness.runtime.unmanaged import Unmanaged
+from harness.sql.script import Script
+from harness.store.run import save_judgement
+from harness.target.adapters.sql.target import SqlTarget
+
+LIMIT_S = 10.0
+"""The time for all scripts of a run, once the database is ready."""
+
+_TRIAL = "trial of the scripts"
+
+
+def with_played_scripts(
+    run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
+) -> RunRecord:
+    """Adds to each anomaly with a script whether it repeated, and stores the results again."""
+    if not isinstance(run.target, SqlTarget) or record.interrupted:
+        return record
+    scripts = record.extras.attempt(_TRIAL, lambda: _scripts(record), None)
+    if not scripts:
+        return record
+    with Alarm() as alarm:
+        loop = Interruptible(alarm, stop)
+        # An exception from outside could leave nodes behind, so the trial limits its own time.
+        return record.extras.attempt(
+            _TRIAL, lambda: _played(run, record, scripts, loop), record, budgeted=False
+        )
+
+
+def _scripts(record: RunRecord) -> dict[Anomaly, Script]:
+    isolation = isolation_of(record)
+    return {
+        it.anomaly: script
+        for it in (isolation.proofs if isolation else ())
+        if (script := playable(it.anomaly, it.operations, it.database))
+    }
+
+
+def _played(
+    run: PreparedRun, record: RunRecord, scripts: Mapping[Anomaly, Script], loop: Interruptible
+) -> RunRecord:
+    played: dict[Anomaly, Played] = {}
+
+    async def play() -> None:
+        async with _database(run, record.folder) as (target, cluster):
+            deadline = asyncio.get_running_loop().time() + LIMIT_S
+            for anomaly, script in scripts.items():
+                played[anomaly] = await target.play(script, cluster, deadline)
+
+    try:
+        with suppress(KeyboardInterrupt, asyncio.CancelledError):
+            loop.run(play)
+    except HarnessError as error:
+        played = dict.fromkeys(scripts, Played.impossible(str(error))) | played
+    results = tuple(
+        replace(it, anomalies=tuple(replace(one, played=played.get(one)) for one in it.anomalies))
+        for it in record.results
+    )
+    save_judgement(record.folder, record.ending, results, record.digest)
+    return replace(record, results=results, interrupted=loop.interrupted)
+
+
+@asynccontextmanager
+async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTarget, Cluster]]:
+    """The database of a run that has ended. If its nodes ended too, new ones are started."""
+    spec, runtime = run.plan.spec, run.runtime
+    if isinstance(runtime, OnOtherMachines):
+        is_new = runtime.starts_servers()
+    else:
+        is_new = not (spec.containers or isinstance(runtime, Unmanaged))
+    target = make_target(spec, runtime) if is_new else run.target
+    assert isinstance(target, SqlTarget)
+    with TemporaryDirectory(prefix=".scripts-", dir=folder, ignore_cleanup_errors=True) as homes:
+        request = Provision(
+            secrets.token_hex(4),
+            run.plan.nodes,
+            Path(homes),
+            spec.firewall,
+            target,
+            capabilities=frozenset(),
+        )
+        request.folder.chmod(folder.stat().st_mode)  # noqa: ASYNC240  # Servers may change their user.
+        async with runtime.provision(request) as cluster, in_control(cluster):
+            try:
+                async with releasing(cluster, target if is_new else None):
+                    if is_new:
+                        await start(cluster, target, spec.ready_timeout_s)
+                    yield target, cluster
+            finally:
+                await stop_servers(cluster, target)

@@ -1,0 +1,60 @@
+"""Checks a stored run again."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from harness.checker.checks.consistency import LinearizabilityCheck
+from harness.checker.checks.registry import CHECKERS, checks_for_promise
+from harness.checker.invariants.checks import unplanned
+from harness.checker.models.registry import parse_model
+from harness.core.errors import UsageError
+from harness.core.run import RunRecord
+from harness.core.transactions import TRANSACTION_MODELS
+from harness.core.verdict import LINEARIZABLE
+from harness.engine.serves_again import in_hindsight
+from harness.runs.judge.run_checks import Choices, Judged, run_timed
+from harness.runs.judge.verdict import ending_again
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import with_plugins
+from harness.store import load_evidence, load_meta
+
+
+def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
+    """Repeats the checks of the run in the folder ``path``.
+
+    Raises:
+        UsageError: a check is unknown, or does not fit the choices.
+    """
+    lacking: UsageError | None = None
+    try:
+        if record.plan is not None:
+            with_plugins(record.plan.spec)
+    except UsageError as error:  # matters only if one of its checks is needed
+        lacking = error
+    evidence = load_evidence(path, record)
+    if choices.model is not None:
+        if choices.model not in TRANSACTION_MODELS:
+            parse_model(choices.model)
+        evidence = replace(evidence, model=choices.model)
+        # The live check used another model.
+        record = replace(record, noticed=None)
+    names = load_meta(path).checkers or (LINEARIZABLE,)
+    try:
+        if choices.promise is not None:
+            names = checks_for_promise(choices.promise, names)
+            record = replace(record, noticed=None)
+        checkers = [
+            replace(it, engine=choices.engine) if isinstance(it, LinearizabilityCheck) else it
+            for it in map(plugins.checker, names)
+        ]
+    except UsageError as error:
+        raise UsageError(f"{path}: {lacking or error}") from error
+    checkers += unplanned(names, evidence)
+    results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
+    # Checks of the live cluster, such as liveness, cannot be repeated.
+    judged = {result.checker for result in results} | set(CHECKERS)
+    results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)
+    record = replace(record, results=results, ending=ending_again(record, results))
+    return Judged(path, record, evidence.model, None, check_ms, explain_ms)

@@ -1,0 +1,127 @@
+"""Checks a recorded history of transactions for an isolation level."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from harness.checker.checks.isolation import level_of_transactions
+from harness.checker.transactions.initial_rows import initial_rows
+from harness.checker.transactions.last_reads import RecordedIsolationCheck, all_reads_failed
+from harness.checker.transactions.steps import model_of, require_lists
+from harness.core.columns import samples
+from harness.core.errors import UsageError
+from harness.core.findings import GARBAGE_READ
+from harness.core.isolation import BETWEEN, SERIALIZABLE, STRICT_SERIALIZABLE
+from harness.core.operations import History
+from harness.core.outcome import RunOutcome
+from harness.core.protocols import Evidence
+from harness.core.run import Ending
+from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
+from harness.core.verdict import LEVELS, LINEARIZABLE
+from harness.histories.formats import Recorded
+from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
+
+
+def judge_transactions(
+    path: Path, recorded: Recorded, choices: Choices, as_one_object: Callable[[Choices], Judged]
+) -> Judged:
+    """Checks the history. ``as_one_object`` checks linearizability with a search.
+
+    For registers, this is the same as strict serializability. The search also works if values are
+    written twice, or if the registers had values at first. So it decides in these cases, and for
+    formats that Elle does not use, because only Elle's registers are known to begin empty.
+
+    Raises:
+        UsageError: the transactions cannot be checked for the promise.
+    """
+    if choices.promise and choices.promise in BETWEEN:
+        return _between(
+            choices.promise,
+            lambda level: judge_transactions(
+                path, recorded, replace(choices, promise=level), as_one_object
+            ),
+        )
+    history = recorded.history
+    given = choices.model or recorded.header.model
+    model = model_of(samples(history.operations), given)
+    timed = not (history.sessions_only or history.completions_only)
+    # Few databases promise more than serializable. Registers have the default of single objects.
+    promise = choices.promise or (LINEARIZABLE if model == RW_REGISTER and timed else SERIALIZABLE)
+    registers = model == RW_REGISTER and timed and {*history.called()} == {TXN}
+    searchable = registers and given is None and promise in LEVELS
+    of_elle = recorded.format.startswith(("edn", "json:")) or recorded.format == "json"
+    if searchable and (promise != LINEARIZABLE or not (of_elle or all_reads_failed(history))):
+        return as_one_object(choices)
+    level = level_of_transactions(promise)
+    if model == LIST_APPEND:
+        require_lists(samples(history.operations))
+
+    def searched(*decisive: RunOutcome) -> Judged | None:
+        with suppress(UsageError):
+            strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
+            if (other := as_one_object(strict)).record.ending.outcome in decisive:
+                return other
+        return None
+
+    def judged_as(reading: History, *, repeats: bool = True) -> Judged:
+        checker = RecordedIsolationCheck(level, repeats)
+        results = run_timed([checker], Evidence(reading, recorded.header.nodes, model), choices)
+        other = replace(recorded, history=reading)
+        return judged_history(path, other, model, results, model_given=choices.model is not None)
+
+    try:
+        judged = judged_as(history, repeats=not searchable)
+    except UsageError:
+        if searchable:
+            return as_one_object(choices)
+        raise
+    garbage = GARBAGE_READ in judged.record.results[0].figures
+    if searchable and garbage and (passed := searched(RunOutcome.PASSED)):
+        return passed
+    if given is None:
+        judged = _with_initial_rows(judged, judged_as)
+    if registers and judged.record.results[0].limit is not None:
+        broken = [RunOutcome.BROKEN] if level == STRICT_SERIALIZABLE else []
+        return searched(RunOutcome.PASSED, *broken) or judged
+    return judged
+
+
+def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -> Judged:
+    """Checks a history with a violation again, if its keys may have had values at first."""
+    record = judged.record
+    if record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    assumed = initial_rows(record.history, record.results[0], lists=judged.model == LIST_APPEND)
+    if assumed is None:
+        return judged
+    warnings = (*record.history.warnings, f"assumed that {assumed.words}")
+    other = judged_as(replace(record.history, operations=assumed.operations, warnings=warnings))
+    if other.record.ending.outcome is RunOutcome.PASSED:  # No proof needs the added transaction.
+        history = replace(record.history, warnings=warnings)
+        other = replace(other, record=replace(other.record, history=history))
+    if assumed.likely or other.record.ending.outcome is RunOutcome.BROKEN:
+        return other
+    return _undecided(
+        judged,
+        f"There is a violation unless {assumed.words}. Record the initial data as the first "
+        f"transaction, or pass --model {judged.model} if there was none.",
+    )
+
+
+def _between(promise: str, judged_for: Callable[[str], Judged]) -> Judged:
+    """Decides a level without a check of its own by a stronger and a weaker one."""
+    weaker, stronger = BETWEEN[promise]
+    if (judged := judged_for(stronger)).record.ending.outcome is not RunOutcome.BROKEN:
+        return judged
+    if (weak := judged_for(weaker)).record.ending.outcome is not RunOutcome.PASSED:
+        return weak
+    words = f"The history keeps {weaker} and violates {stronger}"
+    return _undecided(judged, f"{words}. There is no check for {promise}, which lies between them.")
+
+
+def _undecided(judged: Judged, words: str) -> Judged:
+    ending = Ending.of(RunOutcome.UNDECIDED, words)
+    return replace(judged, record=replace(judged.record, ending=ending))

@@ -1,0 +1,269 @@
+"""Decides how a run ended: its outcome, and with it the exit code.
+
+:mod:`harness.core.outcome` is the table of outcomes. This module also has the exit codes of
+commands that make many runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from harness.checker.checks.queues import HIDDEN, hidden_words
+from harness.checker.checks.results import counted
+from harness.checker.explain.headline import headline
+from harness.core.columns import samples
+from harness.core.errors import HarnessError
+from harness.core.faults import FaultRecord
+from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.operations import History
+from harness.core.outcome import RunOutcome
+from harness.core.replicas import SETTLED_NS, copies, difference_words, differences
+from harness.core.run import Adequacy, Ending, RunRecord
+from harness.core.verdict import (
+    LEVELS,
+    LINEARIZABLE,
+    UNEXPLAINED_EXITS,
+    CheckResult,
+    ExitCode,
+    Verdict,
+    worst,
+    worst_exit,
+)
+from harness.runs.judge.adequacy import (
+    adequacy,
+    no_read_answered,
+    nothing_compared,
+    nothing_succeeded,
+)
+from harness.runs.judge.remarks import remarks
+
+if TYPE_CHECKING:
+    from harness.suites.campaign import RunSummary, Suite
+
+# -- one run ------------------------------------------------------------------------------------
+
+
+def ending(
+    record: RunRecord,
+    results: Sequence[CheckResult],
+    trouble: BaseException | None = None,
+) -> Ending:
+    """Decides how a new run ended. ``trouble`` is the exception that ended it early.
+
+    The result depends on the first of these that applies: a violation; the exception; a
+    contradiction between the live check and the final check; a fault that could not be undone; too
+    few faults or operations; an undecided check. If none applies, the run passed.
+    """
+    return replace(_outcome(record, results, trouble), remarks=remarks(record, results))
+
+
+def _outcome(
+    record: RunRecord, results: Sequence[CheckResult], trouble: BaseException | None
+) -> Ending:
+    found = adequacy(record)
+    name = record.plan.spec.target if record.plan else "The system"
+    bad = [result for result in results if result.verdict is Verdict.INVALID]
+    if bad:
+        return Ending.of(RunOutcome.BROKEN, headline(name, bad, record.history), found)
+    if trouble is not None:
+        return _ended_early(trouble, found)
+    if record.noticed is not None and any(
+        it.checker in (LINEARIZABLE, *ISOLATION_LEVELS) and it.verdict is Verdict.VALID
+        for it in results
+    ):
+        words = (
+            f"The harness contradicts itself: during the run, operation {record.noticed.operation} "
+            "had no legal order; the check after the run found one."
+        )
+        return Ending.of(RunOutcome.HARNESS_FAILED, words, found)
+    for fault in filter(_in_force, record.faults):
+        words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
+        return Ending.of(RunOutcome.COULD_NOT_RUN, words, found)
+    if not found.adequate:
+        more = f" (and {len(found.reasons) - 1} more)" if len(found.reasons) > 1 else ""
+        words = f"The run tested too little: {found.reasons[0]}{more}"
+        return Ending.of(RunOutcome.INCONCLUSIVE, words, found)
+    if not results or worst(result.verdict for result in results) is Verdict.UNKNOWN:
+        undecided = [result for result in results if result.verdict is Verdict.UNKNOWN]
+        words = f"{undecided[0].checker}: {undecided[0].reason}" if undecided else "No check ran"
+        return Ending.of(RunOutcome.UNDECIDED, words, found)
+    return Ending.of(RunOutcome.PASSED, _tested(name, found) + _doubts(results), found)
+
+
+def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:
+    """Decides how a stored run ended, after its checks have been repeated.
+
+    A run that ended early cannot pass, because its history is incomplete.
+    """
+    new, stored = ending(record, results), record.ending
+    if new.outcome is RunOutcome.BROKEN:
+        return new
+    if stored.outcome is RunOutcome.INTERRUPTED:
+        words = "The run was interrupted. What it recorded has no violation."
+        return Ending.of(RunOutcome.UNDECIDED, words, new.adequacy)
+    if stored.outcome in _FAILED_TO_RUN:
+        return replace(stored, adequacy=new.adequacy)
+    return new
+
+
+def with_doubt(ended: Ending, reason: str) -> Ending:
+    """Adds a reason why a run tested too little. Only a pass changes its outcome."""
+    found = replace(ended.adequacy, reasons=(*ended.adequacy.reasons, reason))
+    if ended.outcome is RunOutcome.PASSED:
+        new = Ending.of(RunOutcome.INCONCLUSIVE, f"The run tested too little: {reason}", found)
+        return replace(new, remarks=ended.remarks)
+    return replace(ended, adequacy=found) if ended.outcome is RunOutcome.INCONCLUSIVE else ended
+
+
+_FAILED_TO_RUN = (RunOutcome.COULD_NOT_RUN, RunOutcome.WRONG_USAGE, RunOutcome.HARNESS_FAILED)
+
+
+def _ended_early(trouble: BaseException, found: Adequacy) -> Ending:
+    from asyncio import CancelledError  # Checking a file does not need asyncio, which loads slowly.
+
+    match trouble:
+        case KeyboardInterrupt() | CancelledError():
+            operations = counted(found.figures["operations"], "operation")
+            words = f"Interrupted after {operations}, without a violation so far."
+            return Ending.of(RunOutcome.INTERRUPTED, words, found)
+        case HarnessError():
+            lines = str(trouble).splitlines() or [type(trouble).__name__]
+            return Ending.of(RunOutcome.of(trouble.exit_code), lines[0], found)
+        case _:
+            words = f"The harness itself failed: {type(trouble).__name__}: {trouble}"
+            return Ending.of(RunOutcome.HARNESS_FAILED, words, found)
+
+
+def _in_force(fault: FaultRecord) -> bool:
+    """Whether a fault was injected, perhaps only in part, and may still be active."""
+    return not fault.undone and (fault.began_ns is not None or fault.ended_ns is not None)
+
+
+def _tested(name: str, found: Adequacy) -> str:
+    figures = found.figures
+    during = "without any fault"
+    faults = counted(figures["proven"], "fault")
+    if figures["ok_during"]:
+        during = f"{figures['ok_during']:,} of them answered during {faults}"
+    elif figures["faults"]:
+        during = f"before and after {faults}, during which none was answered"
+    words = f"{counted(figures['ok'], 'successful operation')}, {during}"
+    return f"{name} kept every promise that was checked: {words}."
+
+
+def _doubts(results: Sequence[CheckResult]) -> str:
+    """Sentences about what may be a loss or a crash, but is not proven to be one."""
+    hidden = (it.figures.get(HIDDEN) for it in results)
+    doubts = [hidden_words(it) for it in hidden if it and isinstance(it, int)]
+    exits = (it.figures.get(UNEXPLAINED_EXITS) for it in results)
+    doubts += [f"{it}, which may be by design" for it in exits if it]
+    return "".join(f" {it}." for it in doubts)
+
+
+# -- a recorded history -------------------------------------------------------------------------
+
+
+def ending_of_history(history: History, result: CheckResult, *, model_given: bool) -> Ending:
+    """Decides the verdict on a recorded history that does not belong to a run.
+
+    If no operation succeeded, the history is inconclusive. There is one exception: it passes if the
+    user named a model and the system refused every call.
+    """
+    if result.verdict is Verdict.INVALID:
+        return Ending.of(RunOutcome.BROKEN, headline("The system", [result], history))
+    if result.limit is not None:
+        return Ending.of(RunOutcome.UNDECIDED, _capital(result.reason))
+    ok, failed, _ = history.outcomes()
+    missing = result.reason if ok else nothing_succeeded(len(history))
+    legal = ok or (model_given and failed == len(history))
+    if ok and not model_given and (unread := no_read_answered(samples(history.operations))):
+        missing, legal = unread, False
+    if result.verdict is Verdict.UNKNOWN or not legal:
+        words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
+        return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
+    doubt = nothing_compared(samples(history.operations)) if ok else "all of them were refused"
+    words = f"{result.reason}, but {doubt}" if doubt else result.reason
+    passed = Ending.of(RunOutcome.PASSED, _capital(words))
+    is_weak = result.checker in LEVELS and result.checker != LINEARIZABLE
+    if is_weak and (differing := differences(copies(history.operations), SETTLED_NS)):
+        return replace(passed, remarks=(difference_words(differing),))
+    return passed
+
+
+def _capital(words: str) -> str:
+    return words[:1].upper() + words[1:]
+
+
+# -- many runs ----------------------------------------------------------------------------------
+
+
+def of_seeds(runs: Iterable[RunSummary], *, unrepeatable: bool, interrupted: bool) -> ExitCode:
+    """The exit code of ``harness run --test-count``: the worst one of its runs.
+
+    ``unrepeatable`` means that a failed simulated run did not repeat exactly. This is a bug in the
+    harness.
+    """
+    codes = [_of_generated(it.exit_code) for it in runs]
+    codes += [ExitCode.INTERNAL] if unrepeatable else []
+    codes += [ExitCode.INTERRUPTED] if interrupted else []
+    return worst_exit(codes)
+
+
+def that_count_in_a_search(runs: Sequence[RunSummary]) -> Sequence[RunSummary]:
+    """The runs that decide the exit code of a guided search.
+
+    The search looks for extremes, so some of its runs are inconclusive. These count only if they
+    are at least half of all runs.
+    """
+    rest = [it for it in runs if it.word != RunOutcome.INCONCLUSIVE.word]
+    return rest if 2 * len(rest) > len(runs) else runs
+
+
+def _of_generated(code: ExitCode) -> ExitCode:
+    """The exit code of a run whose options the harness has generated.
+
+    If these options are wrong, this is a bug in the harness, and not a mistake of the user.
+    """
+    return ExitCode.INTERNAL if code is ExitCode.USAGE else code
+
+
+FAILS_A_SUITE = {
+    it.word: _of_generated(it.exit_code) for it in (RunOutcome.BROKEN, *_FAILED_TO_RUN)
+}
+"""The outcomes that always fail a suite, with their exit codes."""
+
+MAY_FAIL_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.INCONCLUSIVE, RunOutcome.UNDECIDED)}
+"""The outcomes that fail a suite only if ``--fail-on`` names them, with their exit codes."""
+
+
+def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
+    """The exit code of a suite: that of the worst outcome that makes the suite fail.
+
+    The suite also fails if a combination has no conclusive run. If nothing makes it fail, the exit
+    code is VALID.
+    """
+    failing = FAILS_A_SUITE | {word: MAY_FAIL_A_SUITE[word] for word in fail_on}
+    codes = [failing[word] for it in suite.combinations for word in it.words if word in failing]
+    codes += [ExitCode.INADEQUATE for it in suite.combinations if not it.tested]
+    return worst_exit(codes)
+
+
+def of_seeded_bugs(*, false_alarms: int, missed: int, unsound: int) -> ExitCode:
+    """The exit code of ``harness zoo``."""
+    if false_alarms:
+        return ExitCode.VIOLATION
+    return ExitCode.INADEQUATE if missed or unsound else ExitCode.VALID
+
+
+def of_shrunk(record: RunRecord, *, found: bool, interrupted: bool) -> ExitCode:
+    """The exit code of ``harness shrink``.
+
+    ``found`` means that the smaller run still had the violation when it was repeated. A simulated
+    run always repeats exactly. If its violation is missing, this is a bug in the harness.
+    """
+    if interrupted:
+        return ExitCode.INTERRUPTED
+    simulated = record.plan is not None and record.plan.runtime == "sim"
+    return ExitCode.INTERNAL if simulated and not found else record.ending.exit_code

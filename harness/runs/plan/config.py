@@ -1,0 +1,247 @@
+"""Reads ``harness.toml``, which has the options of a run and of a suite.
+
+The options of a run are in the tables ``target``, ``client`` and ``run``, those of a suite in
+``suite``. ``docs/harness.schema.json`` describes the file for editors.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, product, starmap
+from pathlib import Path
+from typing import Any
+
+from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
+from harness.core.errors import UsageError, unknown
+from harness.core.plan import RunSpec
+from harness.runs.permission import terminal
+from harness.runs.plan.options import FIELDS, spec_from, texts
+from harness.runs.plan.other_machines import DETAILS, RUNTIMES
+from harness.target.adapters.sql.url import without_password
+
+FILE = "harness.toml"
+"""The default file. It is read if it is in the current directory."""
+
+MAX_LENGTH = 1_000_000
+_LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{MAX_DEPTH}}}""")
+"""Matches a key with too many dots. The parser would need quadratic time and memory for it."""
+
+PLACES = {
+    "target": ("target.name",),
+    "compose": ("target.compose",),
+    "containers": ("target.containers",),
+    **{
+        name: (f"target.{name}",)
+        for name in (it.replace("_", "-") for it in chain(RUNTIMES, *DETAILS.values()))
+    },
+    "server": ("target.server",),
+    "upgrade": ("target.upgrade",),
+    "maelstrom": ("target.maelstrom",),
+    "nodes": ("target.nodes",),
+    "option": ("target.options",),
+    "ready-timeout": ("target.ready-timeout",),
+    "client": ("client.file", "client.program"),
+}
+"""Maps each option that is not in the table ``[run]`` to its keys, as ``table.key``."""
+
+OF_THE_COMMAND = ("out", "test-count", "swarm", "guided", "json")
+"""Options of ``harness run`` that are not fields of :class:`RunSpec`.
+
+In the file, they are in the table ``[run]``, like most other options.
+"""
+
+KEYS: Mapping[str, str] = {
+    key: name
+    for name in (*(flag.removeprefix("--") for flag in FIELDS), *OF_THE_COMMAND)
+    for key in PLACES.get(name, (f"run.{name}",))
+}
+"""Maps each ``table.key`` of the file to the name of its option."""
+
+PATHS = ("target.compose", "client.file")
+"""Keys whose values are paths relative to the folder of the file."""
+
+STARTS = ("compose", "containers", "server", *RUNTIMES)
+"""Options that provide the nodes of a system."""
+
+CALLS = ("client", "sql", "sql_replica")
+"""Options that say how to call a system. A test that has one replaces those of the file."""
+
+SYSTEMS = (*STARTS, "target", "maelstrom", "sql")
+"""Options that name a system."""
+
+SUITE_LISTS = {
+    "targets": "target.name",
+    "workloads": "run.workload",
+    "nemeses": "run.nemesis",
+    "options": "",
+    "exclude": "",
+}
+"""Maps each list in ``[suite]`` to the key that its entries set.
+
+For example, the entry ``"raft"`` in ``targets`` sets ``target.name``. An entry can also be a table,
+which can set several keys.
+"""
+
+
+def default_file() -> Path | None:
+    """``harness.toml`` in the current directory, if there is one."""
+    return Path(FILE) if Path(FILE).is_file() else None
+
+
+def read_run(path: Path | None) -> dict[str, Any]:
+    """The options of a run by their names, such as ``time-limit``.
+
+    Raises:
+        UsageError: the file cannot be read, is not TOML, or has an unknown key.
+    """
+    if path is None:
+        return {}
+    tables = {name: it for name, it in _tables(path).items() if name != "suite"}
+    return dict(_options(_entries(tables), path))
+
+
+def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds the options of ``harness.toml`` to those of a test. Names have ``_`` instead of ``-``.
+
+    Raises:
+        UsageError: as for :func:`read_run`.
+    """
+    own = {name.replace("-", "_"): it for name, it in options.items()}
+    file = {name.replace("-", "_"): it for name, it in read_run(default_file()).items()}
+    if own.get("client") or own.get("sql"):
+        file = {name: it for name, it in file.items() if name not in CALLS}
+    given, described = _system(own), _system(file)
+    if not described and (file.get("runtime") == "sim" or file.get("bug")):
+        described = {"target": RunSpec().target}
+    if described and not given.items() <= described.items():
+        if own.get("client") or own.get("sql") or given.keys() & {"target", "maelstrom"}:
+            # The file's workload, nodes and runtime would not fit this other system.
+            return own
+        unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
+        dropped = (*STARTS, "upgrade", "yes", *unused)
+        file = {name: it for name, it in file.items() if name not in dropped}
+    return file | own
+
+
+def _system(options: Mapping[str, Any]) -> dict[str, str]:
+    """The options that name a system, in a form that can be compared."""
+    found = {
+        name: ",".join(texts(options[name], joined=False)) for name in SYSTEMS if options.get(name)
+    }
+    if "{" in found.get("sql", "").replace("${", "") or found.keys() & {*STARTS}:
+        found.pop("sql", None)  # The URL is only the way to call the nodes.
+    if "compose" in found:
+        found["compose"] = str(Path(found["compose"]).resolve())
+    return found
+
+
+def read_suite(path: Path) -> dict[str, Any]:
+    """The options of ``harness suite`` in the table ``[suite]``: budget, seeds, …
+
+    Raises:
+        UsageError: as for :func:`read_run`.
+    """
+    found = _suite(_tables(path), path).items()
+    return {name: it for name, it in found if name not in SUITE_LISTS and _counts(name)}
+
+
+def _counts(name: str) -> bool:
+    """A file cannot answer the question for a user who is at a terminal."""
+    return name != "yes" or terminal() is None
+
+
+def combinations(path: Path) -> Iterator[tuple[RunSpec, str]]:
+    """Yields a specification and a label for each combination of a suite.
+
+    The label shows the settings that come from the suite's list ``options``, such as ``rate=100``.
+
+    Raises:
+        UsageError: a key is unknown, or a list of the suite is empty.
+    """
+    tables = dict(_tables(path))
+    suite = _suite(tables, path)
+    tables.pop("suite", None)
+    axes = {name: list(_axis(name, suite.get(name), path)) for name in SUITE_LISTS}
+    excluded = [it.items() for it in axes.pop("exclude") if it]
+    for chosen in product(*axes.values()):
+        entries = dict(_entries(tables))
+        for it in chosen:
+            entries |= it
+        if any(it <= entries.items() for it in excluded):
+            continue
+        options = {
+            name: it for name, it in _options(entries.items(), path) if name not in OF_THE_COMMAND
+        }
+        yield spec_from(options), " ".join(starmap(_in_words, chosen[-1].items()))
+
+
+def _in_words(key: str, value: Any) -> str:
+    text = ",".join(map(str, value)) or "none" if isinstance(value, list) else str(value)
+    if KEYS[key] in ("sql", "sql-replica"):
+        text = without_password(text)
+    return f"{key.partition('.')[2]}={text}"
+
+
+def _axis(name: str, entries: object, path: Path) -> Iterator[dict[str, Any]]:
+    """Yields the keys and values that each entry of a list in ``[suite]`` sets.
+
+    If the list is missing, yields one entry that sets nothing.
+    """
+    if entries is None:
+        entries = [{}]
+    if not isinstance(entries, list) or not entries:
+        raise UsageError(f"{path}: suite.{name} must be a list with at least one entry")
+    key = SUITE_LISTS[name]
+    for entry in entries:
+        if isinstance(entry, Mapping):
+            yield dict(_entries(entry))
+        elif isinstance(entry, str) and key:
+            yield {key: entry}
+        else:
+            raise UsageError(f"{path}: suite.{name}: {entry!r} is not a table")
+
+
+def _tables(path: Path) -> Mapping[str, Any]:
+    try:
+        with path.open() as file:
+            text = file.read(MAX_LENGTH + 1)
+        if len(text) > MAX_LENGTH:
+            raise UsageError(f"{path}: the file has more than {MAX_LENGTH:,} characters")
+        if _LONG_KEY.search(text):
+            raise RecursionError
+        return not_too_deep(tomllib.loads(text))
+    except RecursionError:
+        raise UsageError(f"{path}: {TOO_DEEP}") from None
+    except OSError as error:
+        raise UsageError(f"{path}: {error.strerror}") from error
+    except ValueError as error:
+        raise UsageError(f"{path}: not TOML: {error}") from error
+
+
+def _suite(tables: Mapping[str, Any], path: Path) -> Mapping[str, Any]:
+    found = tables.get("suite", {})
+    if not isinstance(found, Mapping):
+        raise UsageError(f"{path}: suite must be a table")
+    return found
+
+
+def _entries(tables: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    for name, table in tables.items():
+        if isinstance(table, Mapping):
+            yield from ((f"{name}.{key}", value) for key, value in table.items())
+        else:
+            yield name, table
+
+
+def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[str, Any]]:
+    for key, value in entries:
+        if key not in KEYS:
+            raise UsageError(f"{path}: {unknown('key', key, KEYS)}")
+        if key in PATHS:
+            value = str(path.parent / str(value))
+        elif KEYS[key] in OF_THE_COMMAND:
+            value = str(value)  # The command parses it like an argument.
+        if _counts(KEYS[key]):
+            yield KEYS[key], value

@@ -1,0 +1,180 @@
+"""Converts and checks the options of a run.
+
+They can come from the command line, ``harness.toml``, Python or pytest.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import Field, fields
+from math import isfinite
+from pathlib import Path
+from typing import Any, get_type_hints
+
+from harness.core.errors import UsageError, unknown
+from harness.core.isolation import OTHER_NAMES
+from harness.core.plan import Option, RunSpec
+from harness.core.units import parse_time
+from harness.runs.plan import plugins
+from harness.runs.plan.transaction_options import with_defaults
+
+FIELDS: Mapping[str, Field[Any]] = {
+    it.metadata["option"].flag: it for it in fields(RunSpec) if "option" in it.metadata
+}
+"""Maps each flag, such as ``--time-limit``, to its field of :class:`RunSpec`."""
+
+TYPES = get_type_hints(RunSpec)
+
+
+def option_of(field: Field[Any]) -> Option:
+    """The flag, the help and the limits of a field, as the command line needs them."""
+    option: Option = field.metadata["option"]
+    return option
+
+
+def spec_from(options: Mapping[str, Any]) -> RunSpec:
+    """Creates the specification of a run from its options.
+
+    Args:
+        options: the values by the names of their flags, without the dashes in front:
+            ``time_limit=30``. Inside a name, ``_`` and ``-`` are equal. A value may be a text as on
+            the command line, or a Python value. None means the default.
+
+    Raises:
+        UsageError: an unknown option, or a value that is wrong or does not fit the others.
+    """
+    known = {flag.removeprefix("--").replace("-", "_"): it for flag, it in FIELDS.items()}
+    values: dict[str, Any] = {}
+    for name, value in options.items():
+        field = known.get(name.replace("-", "_"))
+        if field is None:
+            raise unknown("option", name, known)
+        if value is None:
+            continue  # the default
+        try:
+            values[field.name] = parse(field, value)
+        except UsageError as error:
+            raise UsageError(f"{option_of(field).flag}: {error}") from error
+    if values.get("hosts"):
+        if "nodes" in values:
+            raise UsageError("Each of the --hosts is a node. Remove --nodes.")
+        values["nodes"] = len(values["hosts"])
+    if isinstance(values.get("nodes"), tuple):
+        values |= {"nodes": len(values["nodes"]), "names": values["nodes"]}
+    spec = with_defaults(RunSpec(**values), values.keys())
+    if not spec.time_limit_s:
+        raise UsageError("--time-limit must be more than 0")
+    if spec.election_timeout_ms and len(spec.election_timeout_ms) not in (2, spec.nodes):
+        raise UsageError(
+            "--election-timeout takes a range (two numbers), or one number for each of the "
+            f"{spec.nodes} nodes"
+        )
+    return spec
+
+
+def parse(field: Field[Any], value: Any) -> Any:
+    """Converts and checks the value of one option. It may be a text or a Python value.
+
+    Raises:
+        UsageError: the value is wrong.
+    """
+    option, kind = option_of(field), TYPES[field.name]
+    if field.name == "nodes" and not _is_number(value):
+        return _node_names(value)
+    if field.name == "promise":
+        return _text(OTHER_NAMES.get(str(value), value), option)
+    if kind is bool:
+        return _flag(value)
+    if kind is int or (kind is float and option.least is not None):
+        return _number(value, kind, option)
+    if kind is float:
+        return _seconds(value)
+    if kind == tuple[int, ...]:
+        return _milliseconds(value)
+    if kind == tuple[str, ...]:
+        return texts(value, joined=option.joined)
+    return _text(value, option)
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) or bool(re.fullmatch(r"-?\d+", str(value)))
+
+
+def _node_names(value: Any) -> tuple[str, ...]:
+    names = texts(value, joined=True)
+    for name in names:
+        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]*", name):
+            raise UsageError(f"{name!r} is neither a number nor the name of a node")
+    return names
+
+
+def _flag(value: Any) -> bool:
+    found = {"true": True, "1": True, "false": False, "0": False}.get(str(value).lower())
+    if found is None:
+        raise UsageError(f"{value!r} is neither true nor false")
+    return found
+
+
+def _number(value: Any, kind: type, option: Option) -> Any:
+    try:
+        number = kind(value)
+    except (TypeError, ValueError):
+        number = None
+    if number is None or isinstance(value, bool) or not isfinite(number) or number != float(value):
+        raise UsageError(f"{value!r} is not a {'whole ' if kind is int else ''}number")
+    if option.least is not None and not number >= option.least:
+        raise UsageError(f"{value} is less than {option.least}")
+    if option.most is not None and number > option.most:
+        raise UsageError(f"{value} is more than {option.most}")
+    return number
+
+
+def _seconds(value: Any) -> float:
+    seconds = float(value) if isinstance(value, int | float) else parse_time(str(value))
+    if seconds < 0:
+        raise UsageError(f"{value} is less than 0")
+    return seconds
+
+
+def _milliseconds(value: Any) -> tuple[int, ...]:
+    parts = value.split(",") if isinstance(value, str) else value
+    try:
+        numbers = tuple(int(it) for it in parts)
+    except (TypeError, ValueError):
+        numbers = (0,)
+    if any(it <= 0 for it in numbers):
+        raise UsageError(f"{value!r} is not a list of milliseconds. Write 100,300.")
+    return numbers
+
+
+def texts(value: Any, *, joined: bool) -> tuple[str, ...]:
+    """Converts the value of an option to a tuple of texts.
+
+    ``joined`` means that one text can have several names, separated by commas. The text ``none``
+    then means that there are no names.
+    """
+    if isinstance(value, Mapping):
+        return tuple(f"{name}={it}" for name, it in value.items())
+    if isinstance(value, str | Path):
+        parts = str(value).split(",") if joined else [str(value)]
+    elif isinstance(value, Sequence):
+        parts = [str(it) for it in value]
+    else:
+        raise UsageError(f"{value!r} is not a text or a list of texts")
+    found = tuple(it.strip() for it in parts if it.strip())
+    return () if joined and found == ("none",) else found
+
+
+def _text(value: Any, option: Option) -> str:
+    if isinstance(value, type):
+        # `harness replay` finds the class by this name, too, if it is in a file.
+        name = f"{inspect.getsourcefile(value)}:{value.__qualname__}"
+        plugins.CLIENT_CLASSES[name] = value
+        return name
+    if not isinstance(value, str | Path):
+        raise UsageError(f"{value!r} is not a text")
+    if option.choices and value not in option.choices:
+        raise unknown("value", str(value), option.choices)
+    return str(value)

@@ -1,0 +1,198 @@
+"""Finds targets, workloads, nemeses, runtimes, checkers and clients by name.
+
+They are entry points of installed packages, or classes in a file of the user. The harness' own
+checkers are in :data:`harness.checker.checks.registry.CHECKERS`.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import sys
+from functools import cache
+from importlib.metadata import EntryPoint
+from pathlib import Path
+from typing import Any, cast
+
+from harness.checker.checks.registry import CHECKERS
+from harness.core.cluster import Runtime
+from harness.core.errors import EnvironmentFailure, UsageError, unknown
+from harness.core.findings import register
+from harness.core.plugins import PLUGGED, declared
+from harness.core.protocols import Checker, Nemesis
+from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
+
+KINDS = {
+    "targets": "target",
+    "workloads": "workload",
+    "nemeses": "nemesis",
+    "runtimes": "runtime",
+    "checkers": "checker",
+}
+"""The groups of entry points, each with its name in the singular."""
+
+
+def found(kind: str) -> dict[str, EntryPoint]:
+    """The entry points of a kind (see :data:`KINDS`), sorted by name.
+
+    Raises:
+        EnvironmentFailure: there are none, because the package is not installed.
+    """
+    points = declared(kind)
+    if not points and kind != "checkers":
+        raise EnvironmentFailure(
+            f"No {kind} are installed. Run `pip install .` in the checkout, or `make run`."
+        )
+    return dict(sorted(points.items()))
+
+
+@cache
+def load(kind: str, name: str) -> Any:
+    """Imports the class with this name. ``kind`` decides which protocol the class implements.
+
+    Raises:
+        UsageError: the name is unknown. The message lists all names.
+        EnvironmentFailure: the package of the class cannot be imported.
+    """
+    if name in PLUGGED[kind]:
+        return PLUGGED[kind][name]
+    points = found(kind)
+    if name not in points:
+        own = CHECKERS if kind == "checkers" else ()
+        raise unknown(KINDS[kind], name, [*own, *points, *PLUGGED[kind]])
+    try:
+        return points[name].load()
+    except Exception as error:  # the import runs third-party code
+        where = points[name].value
+        raise EnvironmentFailure(
+            f"{KINDS[kind]} {name} cannot be loaded from {where}: {error}"
+        ) from error
+
+
+CLIENT_CLASSES: dict[str, type] = {}
+"""Client classes that were passed to ``harness.run``, by their names in the plan."""
+
+_METHODS = {
+    "targets": "await_ready",
+    "workloads": "final",
+    "nemeses": "fault",
+    "runtimes": "provision",
+    "checkers": "check",
+}
+"""For each kind, a method that only classes of this kind have."""
+
+
+def plug_in(file: str) -> dict[str, Any]:
+    """Registers the targets, workloads, nemeses, runtimes and checkers in a Python file.
+
+    Returns:
+        The last class of each kind.
+
+    Raises:
+        UsageError: there is no such file, it cannot be imported, or it has no class of these kinds.
+    """
+    found: dict[str, Any] = {}
+    for made in _classes_in(file, "plug-in"):
+        for kind, method in _METHODS.items():
+            if hasattr(made, method) and isinstance(getattr(made, "name", None), str):
+                PLUGGED[kind][made.name] = made
+                found[kind] = made
+    if not found:
+        raise UsageError(f"plug-in {file}: The file has no target, workload, nemesis or checker.")
+    load.cache_clear()
+    return found
+
+
+def _classes_in(file: str, what: str) -> list[Any]:
+    """The classes that a file defines.
+
+    Raises:
+        UsageError: there is no such file, or it cannot be imported.
+    """
+    path = Path(file).resolve()
+    if not path.is_file():
+        raise UsageError(f"{what} {file}: There is no such file.")
+    name = f"harness_file_{path.stem}"
+    spec = importlib.util.spec_from_file_location(name, path)
+    assert spec is not None
+    assert spec.loader is not None
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    if str(path.parent) not in sys.path:
+        sys.path.append(str(path.parent))  # so that it can import files beside it
+    try:
+        spec.loader.exec_module(module)
+    except (Exception, SystemExit) as error:  # the import runs code of the user
+        raise UsageError(f"{what} {file}: {type(error).__name__}: {error}") from error
+    classes = (it for it in vars(module).values() if isinstance(it, type))
+    return [it for it in classes if it.__module__ == name]
+
+
+def names_a_class(text: str) -> bool:
+    """Whether a client is ``FILE.py`` or ``FILE.py:Class``, and no command like ``python c.py``."""
+    file = text.partition(":")[0]
+    if not file.endswith(".py"):
+        return False
+    # Path.is_file would raise an error for a command that is too long to be a path.
+    return " " not in file or os.path.isfile(file)  # noqa: PTH113
+
+
+def client(text: str) -> type | str:
+    """The client that a plan names: a class, or the command of a program.
+
+    Raises:
+        UsageError: there is no such file or class.
+    """
+    file, _, name = text.partition(":")
+    if text in CLIENT_CLASSES or not names_a_class(text):
+        return CLIENT_CLASSES.get(text, text)
+    classes = {it.__name__: it for it in _classes_in(file, "client")}
+    if name in classes:
+        return cast(type, classes[name])
+    # A client for harness.cluster() may have only methods of its own.
+    able = (
+        {known: it for known, it in classes.items() if has_operations(it)}
+        or {known: it for known, it in classes.items() if has_only_transactions(it)}
+        or classes
+    )
+    if name:
+        raise unknown("class", name, able)
+    if len(able) != 1:
+        several = f"The file has several clients. Name one: {file}:{next(iter(able), '')}"
+        none = "The file has no client class. A client has methods such as read(key)."
+        raise UsageError(f"client {file}: {several if able else none}")
+    made: type = next(iter(able.values()))
+    return made
+
+
+def variant_of(name: str) -> tuple[str, str | None]:
+    """Splits ``partition:leader`` into ``partition`` and ``leader``."""
+    family, colon, variant = name.partition(":")
+    return family, variant if colon else None
+
+
+def nemesis(name: str) -> Nemesis:
+    """Creates the nemesis with this name. The name must not include a variant."""
+    made: Nemesis = load("nemeses", name)()
+    return made
+
+
+def runtime(name: str) -> Runtime:
+    """Creates the runtime with this name."""
+    made: Runtime = load("runtimes", name)()
+    return made
+
+
+def checker(name: str) -> Checker:
+    """Returns the checker with this name, and registers the findings that it declares.
+
+    Raises:
+        UsageError: there is no such checker, or the id of one of its findings is already in use.
+    """
+    if name in CHECKERS:
+        return CHECKERS[name]
+    made: Checker = load("checkers", name)()
+    try:
+        register(getattr(made, "findings", ()))
+    except ValueError as error:
+        raise UsageError(f"checker {name}: {error}") from error
+    return made

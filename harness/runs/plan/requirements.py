@@ -1,0 +1,203 @@
+"""Checks that this machine and the target can do what a run needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from importlib.util import find_spec
+
+from harness.core.cluster import Runtime
+from harness.core.errors import EnvironmentFailure
+from harness.core.programs import BringsPrograms, HasFolders, Program, programs_of
+from harness.core.protocols import (
+    AcceptsExternalContainers,
+    ExternalContainers,
+    HasFunctions,
+    Nemesis,
+    Target,
+    Workload,
+    capability_of,
+)
+from harness.core.remote import OnOtherMachines
+from harness.core.simulation import OwnsEventLoop, Simulable
+from harness.engine.conduct import NEEDS_DISKS
+from harness.runs.plan import plugins
+from harness.runtime import programs
+from harness.runtime.unmanaged import Unmanaged
+
+AUTO_ORDER = ("docker", "netns", "sim")
+"""The runtimes that ``--runtime auto`` tries, in this order."""
+
+_EXTERNAL = "in containers that the harness did not start"
+
+
+@dataclass(frozen=True, slots=True)
+class Picked:
+    """The runtime of a run, and why it was picked.
+
+    ``missing`` is the reason why the runtime does not work here, or empty if it works.
+    """
+
+    runtime: Runtime
+    why: str
+    missing: str = ""
+
+    def require(self) -> None:
+        """Makes sure that the runtime works here.
+
+        Raises:
+            EnvironmentFailure: the runtime does not work. The message describes what to do.
+        """
+        if self.missing:
+            raise EnvironmentFailure(self.missing)
+
+
+def as_asked(runtime: Runtime) -> Picked:
+    """Picks a runtime that the options name."""
+    name, missing = runtime.name, runtime.missing()
+    return Picked(runtime, f"{name}, as asked", f"runtime {name}: {missing}" if missing else "")
+
+
+def pick_runtime(name: str, target: Target | None = None) -> Picked:
+    """The runtime with this name, or for ``auto`` the first one that works here.
+
+    Raises:
+        UsageError: there is no such runtime.
+    """
+    if name == Unmanaged.name:
+        return Picked(Unmanaged(), f"{name} (the harness starts no nodes and injects no faults)")
+    if name != "auto":
+        return as_asked(plugins.runtime(name))
+    reasons: list[str] = []
+    # --server starts a program of this host. A network namespace can run it as it is.
+    order = ("netns", "docker") if isinstance(target, HasFolders) else AUTO_ORDER
+    external = isinstance(target, ExternalContainers)
+    for candidate in order:
+        runtime = plugins.runtime(candidate)
+        if external and not isinstance(runtime, AcceptsExternalContainers):
+            continue
+        missing = runtime.missing()
+        if missing is None:
+            why = "; ".join([*reasons, f"{candidate} works here"])
+            return Picked(runtime, f"{candidate} ({why})")
+        reasons.append(f"{candidate}: {missing}")
+    return Picked(runtime, "", "No runtime works here: " + "; ".join(reasons))
+
+
+def check_functions(workload: Workload, target: Target) -> None:
+    """Makes sure that the target has all functions that the workload calls.
+
+    Raises:
+        EnvironmentFailure: the target lacks some. The message names them, and the workloads that
+            work.
+    """
+    if not isinstance(target, HasFunctions):
+        return
+    missing = sorted(needed(workload) - target.functions)
+    if missing:
+        able = [
+            name
+            for name in plugins.found("workloads")
+            if needed(plugins.load("workloads", name)) <= target.functions
+        ]
+        use = f"Use --workload {' or '.join(able)}." if able else "No workload here can test it."
+        raise EnvironmentFailure(
+            f"Workload {workload.name} calls {', '.join(missing)}, but target {target.name} does "
+            f"not support this. {use}"
+        )
+
+
+def needed(workload: Workload) -> frozenset[str]:
+    """The functions that a workload always calls."""
+    optional: frozenset[str] = getattr(workload, "optional", frozenset())
+    return workload.functions - optional
+
+
+def check_runtime(
+    runtime: Runtime, nemeses: Mapping[str, Nemesis], target: Target, names: Iterable[str] = ()
+) -> None:
+    """Makes sure that the runtime can run the target and inject every fault.
+
+    ``names`` are the nemeses with their variants, as the user gave them.
+
+    Raises:
+        EnvironmentFailure: the runtime cannot do this. The message has the reason, and what to do
+            instead.
+    """
+    if isinstance(runtime, OwnsEventLoop) and not isinstance(target, Simulable):
+        raise EnvironmentFailure(
+            f"Target {target.name} has no simulated server. Use --runtime docker or netns."
+        )
+    elsewhere = isinstance(target, ExternalContainers) or isinstance(runtime, OnOtherMachines)
+    needed = () if elsewhere else programs_of(target)
+    for missing in (lacking_library(target), *(lacking_program(runtime, it) for it in needed)):
+        if missing:
+            raise EnvironmentFailure(f"target {target.name}: {missing}")
+    variants = dict(map(plugins.variant_of, names))
+    for name, nemesis in nemeses.items():
+        variant = variants.get(name)
+        reason = lacks(runtime, nemesis, target, variant)
+        if reason:
+            able = [
+                f"{name}:{other}"
+                for other, it in nemesis.variants.items()
+                if it.needs and lacks(runtime, nemesis, target, other) is None
+            ]
+            if not able and variant and lacks(runtime, nemesis, target) is None:
+                able = [name]
+            rest = (
+                n for n, it in nemeses.items() if not lacks(runtime, it, target, variants.get(n))
+            )
+            others = ",".join(rest) or "none"
+            instead = f"Use {' or '.join(able)}" if able else f"Leave it out: --nemesis {others}"
+            asked = f"{name}:{variant}" if variant else name
+            raise EnvironmentFailure(f"Nemesis {asked} does not work here: {reason}. {instead}.")
+
+
+def lacks(
+    runtime: Runtime, nemesis: Nemesis, target: Target, variant: str | None = None
+) -> str | None:
+    """Why a nemesis does not work with this target and runtime; None if it does."""
+    unfit = nemesis.unfit(target, simulated=isinstance(runtime, OwnsEventLoop))
+    if unfit:
+        return f"target {target.name}: {unfit}"
+    capability = capability_of(nemesis, variant)
+    if isinstance(target, ExternalContainers) and capability in NEEDS_DISKS:
+        where = "on other machines" if isinstance(runtime, OnOtherMachines) else _EXTERNAL
+        return f"disk faults are not possible {where}"
+    return runtime.lacks(capability)
+
+
+def lacking_library(target: object) -> str | None:
+    """A message that the target's client needs a Python package that is not installed.
+
+    It includes the command that installs the package. None if nothing is missing.
+    """
+    library: str = getattr(target, "library", "")
+    if not library or find_spec(library):
+        return None
+    extra = getattr(target, "extra", "systems")
+    return f"the Python package {library} is missing: pip install 'quorum-harness[{extra}]'"
+
+
+def lacking_program(runtime: Runtime, program: Program) -> str | None:
+    """A message that the nodes lack a program, and what to do about it. None if they have it."""
+    if isinstance(runtime, BringsPrograms):
+        return runtime.lacks_program(program)
+    return programs.missing(program)
+
+
+def program_versions(runtime: Runtime, target: Target) -> dict[str, str]:
+    """The versions of the programs that the nodes run.
+
+    Programs whose version is not known before the start are left out.
+    """
+    if isinstance(runtime, OnOtherMachines):
+        return {}
+    found = {
+        program.title: runtime.program_version(program)
+        if isinstance(runtime, BringsPrograms)
+        else programs.version(program)
+        for program in programs_of(target)
+    }
+    return {name: number for name, number in found.items() if number is not None}

@@ -1,0 +1,63 @@
+"""Finds a name for the user's system."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from harness.core.plan import RunSpec
+from harness.sql.dialects import dialect_of_url
+from harness.target.adapters.custom.command_line import words_of
+
+DEFAULT_TARGET = RunSpec().target
+
+_LAUNCHER = re.compile(r"(python|pypy|(ba|da|z)?sh|node|java|ruby|perl|dotnet|env|uv|go)[\d.]*")
+"""Programs that only run another one."""
+_VAGUE = re.compile(
+    r"((start|run|launch|entrypoint|serve|server|service|node|main|app|index|cluster|client|docker"
+    r"|compose|deploy|scripts?|bin|src|tests?|tmp)|[\W\d_])*",
+    re.IGNORECASE,
+)
+"""Names of files and folders that would fit any system."""
+
+
+def system_name(spec: RunSpec) -> str:
+    """The name of the system in reports: the target, or a name derived from how it starts."""
+    if spec.sql and spec.target == DEFAULT_TARGET:
+        return dialect_of_url(spec.sql).title
+    if not spec.client or spec.target != DEFAULT_TARGET:
+        return spec.target
+    return next((it for it in _candidates(spec) if not _VAGUE.fullmatch(it)), "system")
+
+
+def _candidates(spec: RunSpec) -> Iterator[str]:
+    if spec.compose:
+        yield from _folders(Path(spec.compose).resolve())
+    elif spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
+        yield Path(spec.kubernetes or spec.pid_file).stem
+    elif spec.kubernetes or spec.unit:
+        yield Path(spec.kubernetes).name or spec.unit.removesuffix(".service")
+    elif spec.server:
+        yield from _of_command(*words_of(spec.server))
+    elif spec.containers:
+        yield re.split(r"[=,]", spec.containers[0])[-1]
+    if (file := spec.client.partition(":")[0]).endswith(".py"):
+        yield Path(file).stem
+
+
+def _of_command(program: str, *arguments: str) -> Iterator[str]:
+    # Path.is_file would raise an error for a word that is too long to be a path.
+    files = [Path(it) for it in arguments if os.path.isfile(it)]  # noqa: PTH113
+    if not _LAUNCHER.fullmatch(Path(program).name):
+        files = [Path(program), *(it for it in files if os.access(it, os.X_OK))]
+    elif arguments[:1] == ("-m",):
+        yield from "".join(arguments[1:2]).split(".")[::-1]
+    yield from (it.stem for it in files if not _LAUNCHER.fullmatch(it.name))
+    for file in files[:1]:
+        yield from _folders(file)
+
+
+def _folders(file: Path) -> tuple[str, str]:
+    return file.parent.name, file.parent.parent.name

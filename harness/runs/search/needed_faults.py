@@ -1,0 +1,109 @@
+"""Finds the faults that were needed to cause a violation.
+
+The search repeats a simulated run several times, each time without one of its faults. If the
+violation then does not occur, this fault was needed. If such a fault restarts servers, the run is
+also repeated with a plain kill of these servers in its place, because the restart may be all that
+the violation needs.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.checker.explain.disk_faults import restarted_by
+from harness.core.faults import FaultRecord, FaultSpec, FaultStep
+from harness.core.run import RunRecord
+from harness.core.units import MILLISECOND, SECOND
+from harness.nemesis.selectors import leader_first
+from harness.runs.search.shrink import SearchEnded, Trials, first_failure, first_violation
+from harness.store.run import save_judgement
+
+LIMIT_S = 5.0
+"""How long the repeated runs may take in all, in seconds."""
+
+MOST = 8
+"""The search is skipped if there were more faults than this before the violation.
+
+The search would take too long. ``harness shrink`` can find the needed faults instead.
+"""
+
+QUICK_RESTART_NS = 10 * MILLISECOND
+
+
+def with_needed_faults(record: RunRecord) -> RunRecord:
+    """Adds to a record the faults that were needed to cause its violation.
+
+    A fault was needed if the violation does not occur without it. These faults are also stored with
+    the run's verdict. The record stays unchanged if the run was not simulated, if its violation
+    does not occur again, or if there is not enough time.
+    """
+    signature, plan = first_violation(record), record.plan
+    if signature is None or plan is None or plan.runtime != "sim" or record.interrupted:
+        return record
+    first = first_failure(record, signature)
+    before = tuple(step for step in plan.schedule if step.at_ns < first.at_ns)
+    if not 0 < len(before) <= MOST:
+        return record
+    load_s = min(plan.spec.time_limit_s, first.at_ns / SECOND + 1)
+    shorter = replace(first.plan, spec=replace(first.plan.spec, time_limit_s=load_s))
+    killed = any(it.partition(":")[0] == "kill" for it in shorter.spec.nemeses)
+    nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
+    killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
+    with TemporaryDirectory(prefix="harness-") as folder:
+        trials = Trials(signature, Path(folder), time.monotonic() + LIMIT_S, each=1)
+        try:
+            if trials(replace(shorter, schedule=before)) is None:
+                return record
+            rest = {step.id: tuple(it for it in before if it is not step) for step in before}
+            needed = [
+                name
+                for name, others in rest.items()
+                if trials(replace(shorter, schedule=others)) is None
+            ]
+            restarts = [
+                fault.id
+                for fault in record.faults
+                if fault.id in needed
+                and any(
+                    trials(replace(killing, schedule=schedule))
+                    for schedule in _with_plain_restart(before, fault, record)
+                )
+            ]
+        except SearchEnded:
+            return record
+    if trials.odd:  # A run that could not be made shows nothing.
+        return record
+    ending = replace(record.ending, needed=tuple(needed), plain_restarts=tuple(restarts))
+    save_judgement(record.folder, ending, record.results, record.digest)
+    return replace(record, ending=ending)
+
+
+def _with_plain_restart(
+    schedule: tuple[FaultStep, ...], fault: FaultRecord, record: RunRecord
+) -> Iterator[tuple[FaultStep, ...]]:
+    """Schedules in which a kill replaces a fault. There are none unless it restarted servers.
+
+    The servers stay down for the time of the fault, or start again at once.
+    """
+    nodes, hit = record.plan.nodes if record.plan else (), restarted_by(record, fault)
+    if fault.kind == "kill" or not hit:
+        return
+    step = next(it for it in schedule if it.id == fault.id)
+    in_turn = fault.kind not in ("disk", "power") and step.fault.params.get("how") != "late"
+    turn_ns = step.duration_ns // len(hit) if in_turn else 0
+    for duration_ns in (turn_ns or step.duration_ns, QUICK_RESTART_NS):
+        kills = [
+            FaultStep(
+                f"{step.id}.{place}" if place else step.id,
+                step.at_ns + place * turn_ns,
+                duration_ns,
+                FaultSpec("kill", {"who": "one", "order": leader_first(nodes, node), "gap_ms": 0}),
+            )
+            for place, node in enumerate(hit)
+        ]
+        others = (it for it in schedule if it is not step)
+        yield tuple(sorted((*others, *kills), key=lambda it: it.at_ns))

@@ -1,0 +1,218 @@
+"""Shrinks a failing run: searches for a smaller plan that fails in the same way."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.plan import Plan
+from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode, Verdict
+from harness.engine.scripts import script_of
+from harness.engine.shrinking import Failure, shrink
+from harness.reports.words import counted
+from harness.runs.execute import run_quietly
+from harness.runs.plan.prepare import plan_of, prepare_again
+
+TRIALS = 3
+"""The number of seeds with which a smaller plan is tried.
+
+If no run with these seeds has the violation, the search assumes that the plan does not cause it.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Signature:
+    """Identifies a violation by its check and the kind of its finding.
+
+    A smaller plan must still cause this violation.
+    """
+
+    checker: str
+    kind: str
+
+    def found_ns(self, record: RunRecord) -> int | None:
+        """When a run first showed the violation, in nanoseconds since the load began.
+
+        Returns None if the run did not show it.
+        """
+        times = [at_ns for signature, at_ns in violations(record) if signature == self]
+        return min(times, default=None)
+
+
+def violations(record: RunRecord) -> list[tuple[Signature, int]]:
+    """Each violation of a run, and the time at which it became certain.
+
+    If this time is unknown, the end of the run is used instead.
+    """
+    return [
+        (Signature(result.checker, it.kind), record.duration_ns if it.at_ns is None else it.at_ns)
+        for result in record.results
+        if result.verdict is Verdict.INVALID
+        for it in result.anomalies
+    ]
+
+
+class SearchEnded(Exception):
+    """Raised when the search must end.
+
+    The time limit or the limit of runs was reached, or the user interrupted the search.
+    """
+
+
+@dataclass(slots=True)
+class Trials:
+    """Runs smaller plans, each with up to ``each`` seeds.
+
+    Attributes:
+        until: when the search must end, on the monotonic clock in seconds.
+        most: the maximum number of runs. 0 means no limit.
+        tried: the number of runs so far.
+        odd: the number of plans that could not be prepared or that caused an internal error.
+        all_checks: whether the other checks run too, besides that of ``signature``.
+        on_failure: gets each failure and the folder of its run, which is removed afterwards.
+    """
+
+    signature: Signature
+    scratch: Path
+    until: float
+    each: int = TRIALS
+    most: int = 0
+    tried: int = 0
+    odd: int = 0
+    interrupted: bool = field(default=False)
+    took_s: float = 0.0
+    """How long the last run took, in seconds."""
+    all_checks: bool = False
+    on_failure: Callable[[Failure, Path], None] = lambda *_: None
+
+    def is_over(self) -> bool:
+        """Whether the remaining time is too short for another run."""
+        return time.monotonic() + self.took_s > self.until
+
+    def __call__(self, plan: Plan) -> Failure | None:
+        """Runs a plan until it fails. Returns the failure, or None if it passed with all seeds.
+
+        See :data:`harness.engine.shrinking.Trial`.
+
+        Raises:
+            SearchEnded: no more runs are allowed.
+        """
+        for number in range(self.each):
+            if self.is_over() or 0 < self.most <= self.tried:
+                raise SearchEnded
+            spec = replace(plan.spec, seed=plan.spec.seed + number)
+            began = time.monotonic()
+            failure = self._once(replace(plan, spec=spec))
+            self.took_s = time.monotonic() - began
+            if failure is not None:
+                return failure
+        return None
+
+    def _once(self, plan: Plan) -> Failure | None:
+        self.tried += 1
+        checkers = None if self.all_checks else [self.signature.checker]
+        with TemporaryDirectory(dir=self.scratch) as folder:
+            try:
+                record = run_quietly(prepare_again(plan), Path(folder), checkers=checkers)
+            except (UsageError, EnvironmentFailure):
+                self.odd += 1
+                return None
+            if record.interrupted:
+                self.interrupted = True
+                raise SearchEnded
+            if self.tried == 1 and record.ending.exit_code is ExitCode.ENVIRONMENT:
+                raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
+            self.odd += record.ending.exit_code is ExitCode.INTERNAL
+            at_ns = self.signature.found_ns(record)
+            if at_ns is None:
+                return None
+            failure = Failure(plan, at_ns, script_of(plan, record.history))
+            self.on_failure(failure, record.folder)
+            return failure
+
+
+def signature_of(record: RunRecord, check: str | None = None) -> Signature:
+    """Identifies the first violation of a run. Later violations may only be its consequences.
+
+    Args:
+        record: the run.
+        check: only violations that this check found.
+
+    Raises:
+        UsageError: there is no such violation.
+    """
+    found = first_violation(record, check)
+    if found is None:
+        words = "no check found a violation" if check is None else f"{check} found no violation"
+        raise UsageError(f"{record.folder}: nothing to shrink: {words}")
+    return found
+
+
+def first_violation(record: RunRecord, check: str | None = None) -> Signature | None:
+    """Like :func:`signature_of`, but returns None if there is no violation."""
+    found = (it for it, _ in violations(record) if check in (None, it.checker))
+    return min(found, key=lambda signature: signature.found_ns(record) or 0, default=None)
+
+
+def first_failure(record: RunRecord, signature: Signature) -> Failure:
+    """Converts a recorded run to the failure with which the search begins."""
+    plan = plan_of(record)
+    plan = replace(plan, spec=replace(plan.spec, keep_going=False))
+    at_ns = signature.found_ns(record)
+    return Failure(plan, at_ns or 0, script_of(plan, record.history))
+
+
+def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:
+    """Searches for smaller plans that still fail. ``observer`` gets a line for each one.
+
+    Returns the smallest failure that was found before the search ended.
+    """
+    smallest = first
+
+    def smaller(change: str, failure: Failure) -> None:
+        nonlocal smallest
+        smallest = failure
+        observer(f"{change}: {size(failure)}")
+
+    with suppress(SearchEnded):
+        try:
+            return shrink(first, attempts, smaller)
+        except KeyboardInterrupt:
+            attempts.interrupted = True
+    return smallest
+
+
+def require_failure(first: Failure, attempts: Trials) -> None:
+    """Makes sure that a run still fails with this version of the harness.
+
+    This is called if the search found no smaller run.
+
+    Raises:
+        UsageError: the run no longer fails.
+    """
+    attempts.until, attempts.most = float("inf"), 0
+    with suppress(SearchEnded):  # now only by an interruption
+        if attempts(first.plan) is None:
+            raise UsageError(
+                "The run no longer fails. Run `harness replay` to see what is different."
+            )
+
+
+def size(failure: Failure) -> str:
+    """The size of a failing plan: ``1 fault, 3 nodes, 2 clients, 5 calls, 0.5 s of load``."""
+    plan, script = failure.plan, failure.script
+    return ", ".join(
+        (
+            counted(len(plan.schedule), "fault"),
+            counted(len(plan.nodes), "node"),
+            counted(len(script.clients), "client"),
+            counted(len(script.calls) + len(script.final), "call"),
+            f"{plan.spec.time_limit_s:.1f} s of load",
+        )
+    )

@@ -1,0 +1,73 @@
+"""Keeps the smallest run that failed during a search, and stores it as the search's result.
+
+On real nodes, a plan that failed once may pass the next time. So the result is the run itself.
+"""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import mkdtemp
+
+from harness import reports
+from harness.core.plan import Plan
+from harness.core.run import RunRecord
+from harness.engine.shrinking import Failure
+from harness.reports import steps
+from harness.runs.plan.plugins import variant_of
+from harness.store import load_run
+from harness.store.run import RunFolder
+
+
+@dataclass(slots=True)
+class Smallest:
+    """The last failure that is no larger than ``original``, and the folder of its run.
+
+    A smaller plan can give a larger run, because clients make more calls without a fault.
+    """
+
+    original: Failure
+    failure: Failure
+    folder: Path
+    scratch: Path
+
+    def offer(self, failure: Failure, folder: Path) -> None:
+        """Takes over the folder of a failed trial, unless its run is larger than the original."""
+        sizes = zip(_sizes(failure), _sizes(self.original), strict=True)
+        if any(new > old for new, old in sizes):
+            return
+        before, kept = self.folder, Path(mkdtemp(dir=self.scratch))
+        self.failure, self.folder = failure, folder.replace(kept)
+        if before.parent == self.scratch:
+            shutil.rmtree(before)
+
+    def store(self, origin: str, out: Path) -> RunRecord:
+        """Copies the run to a new folder in ``out``, and adds its report and ``steps.txt``."""
+        plan = as_result(self.failure.plan, origin)
+        folder = RunFolder.create(out, plan.spec)
+        # Not copytree, which would make the copy of a read-only run read-only.
+        for file in sorted(self.folder.rglob("*")):
+            if file.is_file() and not file.is_symlink():
+                copy = folder.path / file.relative_to(self.folder)
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(file, copy)
+        folder.save_plan(plan)
+        record = load_run(folder.path)
+        reports.write(record, record.folder)
+        content = "\n".join(steps.lines(record)) + "\n"
+        (record.folder / "steps.txt").write_text(content, encoding="utf-8")
+        return record
+
+
+def as_result(plan: Plan, origin: str) -> Plan:
+    """The plan with the name of the original run, and without nemeses that have no fault left."""
+    families = {step.fault.kind for step in plan.schedule}
+    nemeses = tuple(name for name in plan.spec.nemeses if variant_of(name)[0] in families)
+    return replace(plan, spec=replace(plan.spec, nemeses=nemeses), shrunk_from=origin)
+
+
+def _sizes(failure: Failure) -> tuple[int, int]:
+    """The numbers of clients and calls. The search never adds faults, nodes or time."""
+    script = failure.script
+    return len(script.clients), len(script.calls) + len(script.final)

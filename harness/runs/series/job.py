@@ -1,0 +1,188 @@
+"""Makes one of many runs in a temporary folder, and returns a :class:`RunSummary`."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.checker.checks.registry import TRACED
+from harness.checker.explain.causes import root_cause
+from harness.core.errors import HarnessError
+from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.plan import RunSpec
+from harness.core.protocols import HasLimits
+from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode, Verdict, gravest
+from harness.runs.execute import run_quietly
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.coverage import coverage
+from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
+from harness.store.results import pack
+from harness.suites.campaign import RunSummary
+
+
+def found_by(record: RunRecord) -> tuple[str, ...]:
+    """The names of the checks that found a violation."""
+    return tuple(item.checker for item in record.results if item.verdict is Verdict.INVALID)
+
+
+def found_ns(record: RunRecord) -> int | None:
+    """When the first violation became certain, in nanoseconds since the load began.
+
+    If this time is unknown, returns the end of the run. Returns None if there is no violation.
+    """
+    if not found_by(record):
+        return None
+    times = [at_ns for _, at_ns in violations(record)]
+    if record.noticed is not None:
+        times.append(record.noticed.noticed_ns)
+    return min(times, default=record.duration_ns)
+
+
+def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
+    """Converts the record of a run to its summary."""
+    how, worst = record.ending, gravest(record.results)
+    judges = record.plan.checkers if record.plan else ()
+    return RunSummary(
+        spec=spec,
+        word=how.word,
+        exit_code=how.exit_code,
+        sentence=how.sentence,
+        found_by=found_by(record),
+        found_ns=found_ns(record),
+        virtual_s=record.duration_ns / 1e9,
+        wall_s=wall_s,
+        digest=record.digest,
+        outside=any(name in judges and name not in TRACED for name in found_by(record)),
+        interrupted=record.interrupted,
+        kind=_kind(record),
+        symptom=worst[1].kind if worst else "",
+    )
+
+
+def _kind(record: RunRecord) -> str:
+    """Says how a failure was noticed. The text is empty if the run passed.
+
+    For a violation, the text names the check that found the first violation, and the most severe
+    finding of this check. For any other failure, it is the outcome.
+    """
+    certain = first_violation(record)
+    found = gravest(it for it in record.results if certain and it.checker == certain.checker)
+    if found is not None:
+        return f"{found[0].checker}: {found[1].kind}"
+    return "" if record.ending.exit_code is ExitCode.VALID else record.ending.word
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """Makes a run in its own folder in ``scratch``, and removes the folder.
+
+    Objects of this class can be sent to another process. The caller removes ``scratch``, because a
+    killed process may leave folders there. ``yes`` allows faults on other machines.
+    """
+
+    scratch: Path
+    yes: bool = field(default=False, kw_only=True)
+
+    def __call__(self, spec: RunSpec) -> RunSummary:
+        """Makes the run and returns its summary.
+
+        If the run cannot be prepared, the summary has the error.
+        """
+        with TemporaryDirectory(dir=self.scratch) as folder:
+            try:
+                run = prepare(replace(spec, yes=self.yes))
+                # A simulated run only computes, so other processes do not count.
+                clock = time.process_time if run.simulated else time.perf_counter
+                began = clock()
+                record = run_quietly(run, Path(folder))
+            except HarnessError as error:
+                return RunSummary(spec, error.exit_code.name.lower(), error.exit_code, str(error))
+            tried = summary_of(record, spec, clock() - began)
+            if run.simulated and isinstance(run.target, HasLimits):
+                tried = replace(tried, limits=run.target.limits)
+            return self.complete(record, tried)
+
+    def complete(self, _record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Returns the final summary. A subclass can add data from the run's folder.
+
+        This is called before the folder is removed.
+        """
+        return tried
+
+
+@dataclass(frozen=True, slots=True)
+class GuidedJob(Job):
+    """Makes a run of a guided search. The summary includes the states that the run reached."""
+
+    def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Adds the states."""
+        return replace(tried, coverage=coverage(record))
+
+
+SHRUNK_EACH = 3
+"""How many failures of the same kind are shrunk."""
+
+TRIALS = 60
+"""The maximum number of runs to shrink one failure."""
+
+
+@dataclass(frozen=True, slots=True)
+class SuiteJob(Job):
+    """Makes a run of a suite. If this machine had a problem, the run is repeated once.
+
+    If a simulated run has a violation, the run is shrunk to find the faults that cause the
+    violation. The summary of a failed run includes the run's folder.
+
+    Attributes:
+        until: no run is shrunk after this time, in seconds since the epoch.
+        known: how many failures of each kind were already shrunk. After :data:`SHRUNK_EACH` of
+            them, no more are shrunk. The caller updates the numbers between runs.
+    """
+
+    until: float = float("inf")
+    known: Counter[str] = field(default_factory=Counter)
+
+    def __call__(self, spec: RunSpec) -> RunSummary:
+        """Makes the run, and repeats it if this machine had a problem. Returns its summary."""
+        tried = Job.__call__(self, spec)
+        if tried.exit_code is ExitCode.ENVIRONMENT and not tried.interrupted:
+            tried = replace(Job.__call__(self, spec), before=tried.sentence)
+        return tried
+
+    def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Adds the run's folder, its cause and its necessary faults, if the run failed.
+
+        The folder of a run that passed is removed, so its sentence gets the level that it kept.
+        """
+        if tried.interrupted:
+            return tried
+        if tried.exit_code is ExitCode.VALID:
+            kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
+            levels = (f" Isolation: {it}." for it in kept)
+            return replace(tried, sentence=tried.sentence + "".join(levels))
+        shape = self._needed_faults(record, tried)
+        cause = record.extras.attempt("likely cause", lambda: root_cause(record), "")
+        sentence = " ".join((tried.sentence, *record.not_shown))
+        packed = pack(record.folder)
+        return replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)
+
+    def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
+        """Shrinks a failure, and returns the kinds of faults that are enough to cause it.
+
+        The text is empty if the search was not possible or not complete.
+        """
+        signature = first_violation(record)
+        simulated = record.plan is not None and record.plan.runtime == "sim"
+        if signature is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
+            return ""
+        with TemporaryDirectory(dir=self.scratch) as folder:
+            until = time.monotonic() + self.until - time.time()
+            attempts = Trials(signature, Path(folder), until, each=1, most=TRIALS)
+            least = search(first_failure(record, signature), attempts, lambda _words: None)
+        if attempts.is_over():
+            return ""  # an incomplete search depends on the speed of the machine
+        return ", ".join(sorted({step.fault.kind for step in least.plan.schedule})) or "no fault"

@@ -1,0 +1,145 @@
+"""Builds a commit and makes one run of it, each in a new process.
+
+A run needs a new process, because the harness imports clients and plug-ins, and these files differ
+between commits. This module is also the program of that process.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+
+from harness.core.errors import HarnessError
+from harness.core.findings import finding
+from harness.core.plan import Plan
+from harness.core.verdict import ExitCode, gravity
+from harness.runs.execute import run_once
+from harness.runs.plan.prepare import prepare_again
+from harness.runs.search.shrink import violations
+from harness.runs.series import git
+from harness.runtime.docker.compose import NOT_BUILT
+from harness.store import load_run
+from harness.store.codec import parse, to_json
+from harness.store.load import load_meta
+
+
+class CannotTest(Exception):
+    """No run of this commit can have a result. The message is the reason."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """The result of one run.
+
+    Attributes:
+        found: whether the run had the violation that is searched for. None if the run was
+            inconclusive, did not start, or had only other violations.
+        sentence: how the run ended.
+        folder: the folder of the run, if it has one.
+    """
+
+    found: bool | None
+    sentence: str
+    folder: Path | None = None
+
+
+def build(command: str, folder: Path) -> None:
+    """Runs a shell command in ``folder``.
+
+    Raises:
+        CannotTest: the command failed.
+    """
+    code, last_line = _call(["sh", "-c", command], folder, os.killpg)
+    if code:
+        raise CannotTest(f"The build ended with exit code {code}: {last_line}")
+
+
+def trial(plan: Plan, kind: str, folder: Path, out: Path) -> Trial:
+    """Starts a run in ``folder``, and stores it in ``out``.
+
+    The run has found the violation ``kind`` if one of its findings has the same severity, because
+    the checks may give one bug a different name in each run.
+
+    Raises:
+        CannotTest: the images of a Compose file cannot be built.
+        KeyboardInterrupt: the run was interrupted.
+    """
+    latest = out / "latest"
+    latest.unlink(missing_ok=True)
+    with TemporaryDirectory() as scratch:
+        file = Path(scratch, "plan.json")
+        file.write_bytes(to_json(plan))
+        # With -P, a folder named `harness` in the user's repository is not imported.
+        argv = [sys.executable, "-P", "-m", __name__, str(file), str(out.absolute())]
+        code, last_line = _call(argv, folder, os.kill)
+    if code == ExitCode.INTERRUPTED:
+        raise KeyboardInterrupt
+    if not latest.exists():
+        return Trial(None, last_line)
+    record = load_run(latest.resolve())
+    for note in load_meta(record.folder).notes:
+        if note.startswith(NOT_BUILT):  # The run has tested the images of another commit.
+            raise CannotTest(f"Compose cannot build the images{note.removeprefix(NOT_BUILT)}")
+    ending = record.ending
+    if code != ending.exit_code:
+        return Trial(None, f"The run ended with exit code {code}: {last_line}", record.folder)
+    if any(gravity(it.kind) == gravity(kind) for it, _ in violations(record)):
+        return Trial(True, ending.sentence, record.folder)
+    if ending.exit_code is ExitCode.VIOLATION:
+        return Trial(None, f"Not {finding(kind)}, but: {ending.sentence}", record.folder)
+    passed = ending.exit_code is ExitCode.VALID
+    return Trial(False if passed else None, ending.sentence, record.folder)
+
+
+def _call(argv: Sequence[str], folder: Path, stop: Callable[[int, int], None]) -> tuple[int, str]:
+    """Runs a command, and returns its exit code and the last line of its output.
+
+    After Ctrl-C, ``stop`` sends a signal to the command, which then has time to remove its nodes.
+    """
+    if not folder.is_dir():
+        raise CannotTest(f"The commit has no folder {folder.name}.")
+    # Python would use the compiled files of another commit if time and size of a file are equal.
+    env = git.environment() | {"PYTHONDONTWRITEBYTECODE": "1", "PWD": str(folder)}
+    # A pipe would stay open as long as a daemon lives that the command has started.
+    with TemporaryFile() as output:
+        with subprocess.Popen(
+            argv,
+            cwd=folder,
+            env=env,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        ) as process:
+            try:
+                process.wait()
+            finally:
+                if process.poll() is None:
+                    stop(process.pid, signal.SIGTERM)
+                    process.wait()
+        output.seek(0)
+        lines = output.read().decode(errors="replace").strip().splitlines()
+    return process.returncode, lines[-1] if lines else "There was no output."
+
+
+def _main(file: str, out: str) -> int:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        plan = parse(Path(file).read_bytes(), Plan, file)
+        record = run_once(prepare_again(plan), Path(out))
+    except KeyboardInterrupt:
+        return ExitCode.INTERRUPTED
+    except HarnessError as error:
+        sys.stderr.write(" ".join(str(error).splitlines()))
+        return error.exit_code
+    return ExitCode.INTERRUPTED if record.interrupted else record.ending.exit_code
+
+
+if __name__ == "__main__":
+    sys.exit(_main(*sys.argv[1:]))

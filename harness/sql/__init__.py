@@ -1,0 +1,1 @@
+"""The SQL that clients send and reports print."""

@@ -1,0 +1,42 @@
+"""The script of an anomaly as data. Reports print it, and the SQL client plays it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from harness.core.transactions import Step
+from harness.sql.dialects import Table
+
+REPLICA = "the replica"
+"""Stands for the server of ``--sql-replica`` where a node's name is expected."""
+
+
+class Line(NamedTuple):
+    """One action of a session.
+
+    Attributes:
+        server: the node of the session, or :data:`REPLICA`. Empty if it is unknown.
+        part: what the line belongs to, such as the name of its transaction.
+        action: a step, or BEGIN, COMMIT or ROLLBACK.
+        answer: what a read must return to show the anomaly (:func:`answer_words`).
+    """
+
+    session: str
+    server: str
+    part: str
+    action: Step | str
+    answer: str | None = None
+    comment: str = ""
+
+
+class Script(NamedTuple):
+    """Actions on a table that is empty at first."""
+
+    table: Table
+    lines: tuple[Line, ...]
+
+
+def answer_words(rows: Sequence[Sequence[str]]) -> str:
+    """The rows of an answer as text, such as ``1,4,7`` or ``(1, 5) (2, 5)``."""
+    return " ".join(it[0] if len(it) == 1 else f"({', '.join(it)})" for it in rows) or "no row"

@@ -1,0 +1,324 @@
+"""Results of many runs: summaries, shares with confidence intervals, scores and suites."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from statistics import median
+from typing import TypeAlias
+
+from harness.core.plan import RunSpec
+from harness.core.verdict import ExitCode
+from harness.suites.novelty import Origin, Tested
+
+Z95 = 1.959963984540054
+"""The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
+
+State: TypeAlias = tuple[str | int, ...]
+"""A state of a cluster. Its first item is the group of states to which it belongs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """The states that a run reached.
+
+    Attributes:
+        states: for each state, when the run reached it, in milliseconds since the load began.
+        work: an estimate of the run's processor time, without a unit.
+    """
+
+    states: Mapping[State, Sequence[int]]
+    work: int
+
+
+@dataclass(frozen=True, slots=True)
+class RunSummary:
+    """The result of one run of a series.
+
+    Attributes:
+        spec: the options of the run, including the seed.
+        word, exit_code, sentence: how the run ended (:class:`harness.core.run.Ending`).
+        found_by: the checks that found a violation.
+        found_ns: when the violation was certain, in nanoseconds since the start of the load. None
+            without a violation.
+        outside: whether a violation was found by a check that needs no traces of the nodes.
+        interrupted: whether the user ended the run.
+        virtual_s: how long the run lasted. For a simulation, this is simulated time.
+        wall_s: how long the run and its checks took in reality. For a simulation, this is processor
+            time.
+        digest: a hash over all recorded data.
+        limits: the name of each internal limit of the target, and whether the run reached it
+            (:class:`harness.core.protocols.HasLimits`).
+        kind: for a violation, the check that found the first one, and the most severe finding of
+            this check. For other failures, the outcome. Empty if the run passed.
+        symptom: the most severe finding of all checks. Empty without a violation.
+        cause: the likely cause of the violation (:mod:`harness.core.causes`). Empty if it is
+            unknown. Only suites determine it.
+        shape: the kinds of faults that are enough to cause the failure. Empty if they were not
+            determined.
+        before: the problem of this machine that made an earlier attempt fail, so that the run was
+            repeated. Empty if the run was not repeated.
+        packed: the packed folder of the run (:func:`harness.store.results.pack`). Empty if it is
+            not needed.
+        coverage: the states that the run reached. Only guided search determines them.
+    """
+
+    spec: RunSpec
+    word: str
+    exit_code: ExitCode
+    sentence: str
+    found_by: tuple[str, ...] = ()
+    found_ns: int | None = None
+    virtual_s: float = 0.0
+    wall_s: float = 0.0
+    digest: str = ""
+    outside: bool = False
+    interrupted: bool = False
+    limits: Mapping[str, bool] = field(default_factory=dict)
+    kind: str = ""
+    symptom: str = ""
+    cause: str = ""
+    shape: str = ""
+    before: str = ""
+    packed: bytes = b""
+    coverage: Coverage | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Share:
+    """The share of runs that had a certain result: ``found`` of ``tried`` runs.
+
+    Its confidence interval is Wilson's 95 % score interval (Wilson 1927).
+    """
+
+    found: int
+    tried: int
+
+    @property
+    def interval(self) -> tuple[float, float]:
+        """The bounds of the 95 % confidence interval, from 0 to 1."""
+        n, z2 = self.tried, Z95 * Z95
+        if n == 0:
+            return 0.0, 1.0
+        share = self.found / n
+        middle = (share + z2 / (2 * n)) / (1 + z2 / n)
+        half = Z95 / (1 + z2 / n) * math.sqrt(share * (1 - share) / n + z2 / (4 * n * n))
+        # At 0 and 1 the bounds are exact. This avoids rounding errors.
+        low = 0.0 if self.found == 0 else max(0.0, middle - half)
+        high = 1.0 if self.found == n else min(1.0, middle + half)
+        return low, high
+
+    def __str__(self) -> str:
+        low, high = self.interval
+        return f"{self.found}/{self.tried} ({low:.0%}–{high:.0%})"
+
+
+def unreached(tried: Iterable[RunSummary]) -> str:
+    """Names the target's internal limits that no run reached, in one line for reports.
+
+    The behaviour of the target at these limits is untested. The line is empty if every limit was
+    reached.
+    """
+    reached: dict[str, bool] = {}
+    for item in tried:
+        for name, was in item.limits.items():
+            reached[name] = reached.get(name, False) or was
+    names = ", ".join(name for name, was in reached.items() if not was)
+    return f"limits that no run reached: {names}" if names else ""
+
+
+def share_found(tried: Sequence[RunSummary]) -> Share:
+    """The share of runs that found a violation."""
+    return Share(sum(item.exit_code is ExitCode.VIOLATION for item in tried), len(tried))
+
+
+def cost_of_finding(tried: Sequence[RunSummary]) -> float | None:
+    """How long it typically takes to find a violation with these runs, in wall seconds.
+
+    If the runs are made one after the other, this is their total time up to the first violation. It
+    depends on which run comes first. So the time is calculated for each possible first run, and the
+    result is the median.
+
+    None if no run found a violation.
+    """
+    if not any(item.exit_code is ExitCode.VIOLATION for item in tried):
+        return None
+    waits = []
+    for first in range(len(tried)):
+        wait = 0.0
+        for offset in range(len(tried)):
+            item = tried[(first + offset) % len(tried)]
+            wait += item.wall_s
+            if item.exit_code is ExitCode.VIOLATION:
+                break
+        waits.append(wait)
+    return median(waits)
+
+
+def time_to_violation(tried: Sequence[RunSummary]) -> float | None:
+    """The median time from the start of the load until a violation was certain, in seconds.
+
+    None if no run found a violation.
+    """
+    times = [item.found_ns / 1e9 for item in tried if item.found_ns is not None]
+    return median(times) if times else None
+
+
+@dataclass(frozen=True, slots=True)
+class Score:
+    """The runs that tested one seeded bug with the same mix of faults and the same workload.
+
+    Each score is a row of the track record (docs/track-record.md). ``bug`` is None for the control,
+    which has no seeded bug.
+    """
+
+    bug: str | None
+    nemeses: tuple[str, ...]
+    workload: str
+    runtime: str
+    tried: tuple[RunSummary, ...]
+    mix: str = ""
+    """The name of the mix of faults, if it has one."""
+
+    @property
+    def share(self) -> Share:
+        """The share of runs that found a violation."""
+        return share_found(self.tried)
+
+    @property
+    def from_outside(self) -> Share:
+        """The share of runs in which a check found a violation without the nodes' traces."""
+        return Share(sum(item.outside for item in self.tried), len(self.tried))
+
+    @property
+    def found_by(self) -> dict[str, int]:
+        """The number of runs in which each check found a violation, the highest number first."""
+        counts: dict[str, int] = {}
+        for item in self.tried:
+            for name in item.found_by:
+                counts[name] = counts.get(name, 0) + 1
+        return dict(sorted(counts.items(), key=lambda pair: (-pair[1], pair[0])))
+
+    @property
+    def first(self) -> RunSummary | None:
+        """The first run that found a violation, or None. Its seed reproduces the violation."""
+        return next((it for it in self.tried if it.exit_code is ExitCode.VIOLATION), None)
+
+    @property
+    def unsound(self) -> tuple[RunSummary, ...]:
+        """The runs that neither passed nor found a violation, such as inconclusive ones."""
+        fine = (ExitCode.VALID, ExitCode.VIOLATION)
+        return tuple(item for item in self.tried if item.exit_code not in fine)
+
+
+@dataclass(frozen=True, slots=True)
+class Combination:
+    """A combination of system, workload and faults that a suite tests in several runs.
+
+    Attributes:
+        spec: the options of the runs. Each run has its own seed instead of the seed in ``spec``.
+        options: the options besides system, workload and faults, as text.
+        planned: the number of runs to make.
+        words: the number of finished runs for each outcome.
+        seconds: the time that the runs with each outcome took together.
+    """
+
+    spec: RunSpec
+    options: str = ""
+    planned: int = 0
+    words: Mapping[str, int] = field(default_factory=dict)
+    seconds: Mapping[str, float] = field(default_factory=dict)
+
+    @property
+    def done(self) -> int:
+        """The number of finished runs."""
+        return sum(self.words.values())
+
+    @property
+    def tested(self) -> bool:
+        """Whether at least one run has a verdict."""
+        return bool(self.words.get("valid") or self.words.get("invalid"))
+
+    def __str__(self) -> str:
+        parts = (self.spec.target, self.spec.workload, ",".join(self.spec.nemeses) or "none")
+        return " ".join((*parts, self.options)).strip()
+
+
+@dataclass(frozen=True, slots=True)
+class Example:
+    """A run that the results of a suite show, such as the first run with a certain failure.
+
+    ``folder`` is relative to the folder that contains all runs. It is empty if the run was not
+    kept.
+    """
+
+    spec: RunSpec
+    sentence: str
+    folder: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """A failure that a suite found, in one run or in several.
+
+    Attributes:
+        system: the system under test.
+        word: the outcome of the runs.
+        title: the cause for people, or else the harm. Empty without a violation.
+        cause: the id of the cause (:mod:`harness.core.causes`). Empty if it is unknown.
+        symptoms: for each finding, the number of runs in which it was the most severe one.
+        kind: the kind of the first run, see :class:`RunSummary`.
+        shape: the most frequent shape of the runs, see :class:`RunSummary`.
+        seen: the combinations in which the failure occurred, as positions in the suite.
+        share: how many of the runs of these combinations had the failure.
+        origin: when the failure began, in this suite or an earlier one.
+        first: the earliest run of this suite with the failure. Runs with a folder are preferred.
+        quickest: the run of this suite that found the failure in the shortest time.
+    """
+
+    system: str
+    word: str
+    title: str
+    cause: str
+    symptoms: Mapping[str, int]
+    kind: str
+    shape: str
+    seen: tuple[int, ...]
+    share: Share
+    origin: Origin
+    first: Example
+    quickest: Example
+
+    @property
+    def new(self) -> bool:
+        """Whether a change of the code or of the options is the likely reason."""
+        return self.origin.novelty.new
+
+    @property
+    def since(self) -> str:
+        """When the failure first occurred (UTC, ISO 8601)."""
+        return self.origin.since
+
+    @property
+    def without(self) -> int:
+        """The number of runs of the same combinations before the failure first occurred."""
+        return self.origin.without
+
+
+@dataclass(frozen=True, slots=True)
+class Suite:
+    """The results of a suite so far. ``ended`` is empty while the suite is running."""
+
+    number: int
+    began: str
+    ended: str
+    combinations: tuple[Combination, ...]
+    failures: tuple[Failure, ...]
+    again: tuple[Example, ...] = ()
+    """The latest runs that were repeated because this machine had a problem.
+
+    The ``sentence`` of each run describes the problem.
+    """
+    tested: Tested | None = None
+    """The code that the suite tested. None if it is unknown."""

@@ -1,0 +1,129 @@
+"""Decides which failed runs belong to one failure: by their cause, and else by their harm."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from harness.core import causes, findings
+from harness.core.findings import Severity, finding
+
+LOST, EXTRA, INCONSISTENT, NO_SERVICE = "lost", "extra", "inconsistent", "no service"
+"""The harms: data is gone, data should not exist, answers disagree, or there are no answers."""
+DIRTY, NO_SNAPSHOT, WRITE_SKEW = "dirty", "no snapshot", "write skew"
+"""Harms of transactions, which break read committed, snapshot isolation or serializability."""
+
+_OF_TRANSACTIONS = {
+    **dict.fromkeys(("G0", "G1b", "G1c", "future-read", "own-order", "incompatible-order"), DIRTY),
+    **dict.fromkeys(("internal", "lost-update", "G-single-item", "G-single"), NO_SNAPSHOT),
+    **dict.fromkeys(("G-nonadjacent-item", "G-nonadjacent"), NO_SNAPSHOT),
+    **dict.fromkeys(("G2-item", "G2"), WRITE_SKEW),
+}
+_FOLLOWING = (DIRTY, NO_SNAPSHOT, WRITE_SKEW, INCONSISTENT)
+"""Lost or extra data explains all of these harms, and each of them explains the later ones."""
+
+_EXTRA = (
+    *(findings.PHANTOM_ELEMENT, findings.READ_UNWRITTEN, findings.READ_FAILED_WRITE),
+    *(findings.SURPLUS, findings.TOO_MANY_INCREMENTS),
+    *(findings.DUPLICATE_ELEMENT, findings.DUPLICATE),
+    *(findings.GARBAGE_READ, findings.DUPLICATE_ELEMENTS, findings.G1A, findings.DIRTY_UPDATE),
+)
+"""Findings that a lost write cannot explain. A lost dequeue does explain a second delivery."""
+
+_NO_SERVICE = (
+    *(findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE),
+    *(findings.NO_PROGRESS_AFTER_THE_HEAL, findings.DOES_NOT_START_AGAIN),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Signs:
+    """What a failed run showed. See :class:`~harness.suites.campaign.RunSummary` for the fields."""
+
+    system: str
+    word: str
+    kind: str
+    symptom: str
+    cause: str
+
+    @property
+    def harm(self) -> str:
+        """What the users of the system suffered.
+
+        Each finding of a plug-in is a harm of its own, and so is each outcome without a violation.
+        """
+        if self.symptom not in findings.BUILT_IN:
+            return self.symptom or self.word
+        if finding(self.symptom).severity is Severity.LOST:
+            return LOST
+        if self.symptom in _NO_SERVICE:
+            return NO_SERVICE
+        return EXTRA if self.symptom in _EXTRA else _OF_TRANSACTIONS.get(self.symptom, INCONSISTENT)
+
+
+@dataclass(slots=True)
+class Group:
+    """The signs of one failure. ``cause`` is empty if no run has shown the cause."""
+
+    system: str
+    cause: str
+    signs: list[Signs] = field(default_factory=list)
+
+    def explains(self, signs: Signs) -> bool:
+        """Whether this failure can be the reason for the harm of a run.
+
+        Lost or extra data also makes answers inconsistent. The reverse is not true, so a known
+        stale read never hides a loss, and a known write skew never hides a lost update.
+        """
+        harms = {it.harm for it in self.signs}
+        harms |= {LOST} if self.cause in causes.LOSE_DATA else set()
+        for place, harm in enumerate(_FOLLOWING):
+            harms |= {harm} if harms & {LOST, EXTRA, *_FOLLOWING[:place]} else set()
+        return signs.system == self.system and signs.harm in harms
+
+    def continues(self, earlier: Group) -> bool:
+        """Whether this is the failure that an earlier suite found."""
+        if self.system != earlier.system:
+            return False
+        if self.cause and earlier.cause:
+            return self.cause == earlier.cause
+        # Results of version 1 have only the first finding of a run, which is in ``kind``.
+        kinds = set() if earlier.cause else {it.kind for it in earlier.signs}
+        return earlier.explains(self.worst) or any(it.kind in kinds for it in self.signs)
+
+    @property
+    def worst(self) -> Signs:
+        """The signs with the most severe symptom."""
+        return min(self.signs, key=_rank)
+
+    @property
+    def title(self) -> str:
+        """The name for people: the cause, or else the harm. Empty without a violation."""
+        if self.cause:
+            return causes.TITLES.get(self.cause) or str(finding(self.cause))
+        return finding(self.worst.symptom).headline if self.worst.symptom else ""
+
+
+def group(found: Iterable[Signs]) -> list[Group]:
+    """Divides signs into failures.
+
+    Different causes are different failures. Signs without a cause join a failure that explains
+    them, if possible one with the same symptom.
+    """
+    groups: list[Group] = []
+    for signs in sorted(found, key=lambda it: (not it.cause, _rank(it))):
+        if signs.cause:
+            fitting = [it for it in groups if (it.system, it.cause) == (signs.system, signs.cause)]
+        else:
+            fitting = [it for it in groups if it.explains(signs)]
+        if not fitting:
+            groups.append(Group(signs.system, signs.cause))
+        alike = (it for it in fitting if signs.symptom in {one.symptom for one in it.signs})
+        next(alike, fitting[0] if fitting else groups[-1]).signs.append(signs)
+    return groups
+
+
+def _rank(signs: Signs) -> tuple[int, Severity, str, str]:
+    """Orders signs so that each comes after the signs that can explain it."""
+    place = _FOLLOWING.index(signs.harm) if signs.harm in _FOLLOWING else -1
+    return place, finding(signs.symptom).severity, signs.symptom, signs.cause

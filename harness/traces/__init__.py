@@ -1,0 +1,1 @@
+"""Reads the traces that nodes write (docs/trace-format.md)."""

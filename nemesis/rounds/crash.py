@@ -1,0 +1,170 @@
+"""Crashes between two file operations of a server.
+
+A crash at a random time nearly always hits a server that is idle or appends to its log. The rare
+sequences, such as replacing a snapshot or recovering from the last crash, last only a moment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass
+from random import Random
+from typing import Literal
+
+from harness.core.cluster import PowerControl, StallsDisks
+from harness.core.errors import EnvironmentFailure
+from harness.core.faults import Proof
+from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
+from harness.core.rng import derive
+from harness.core.tasks import shielded
+from harness.core.values import Value, freeze
+from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
+from harness.nemesis.faults import Ms, stop, until
+from harness.nemesis.planner import Draft, Family, log_uniform
+from harness.nemesis.rounds.base import RoundsFault, compact
+from harness.nemesis.selectors import DOWN
+
+CHANCE = 0.35
+"""The probability of a crash at a point that is due.
+
+It is less than 1, so that servers also reach the later points of a sequence.
+"""
+AGAIN = 0.3
+"""The probability that a server crashes again at any point, even one that is not due.
+
+Mistakes of a recovery often show only after the next crash.
+"""
+POLL_S = 0.005
+LONGEST_DOWN_MS = 400
+
+
+@dataclass(kw_only=True)
+class CrashFault(RoundsFault):
+    """Crashes servers at the points between their file operations, and restarts them soon.
+
+    Each point is due once per ``round_ms``, however often the servers pass it. So rare and frequent
+    points get the same number of crashes, if the rare ones occur at all. To make them occur, the
+    fault asks for calls and snapshots.
+
+    Attributes:
+        how: ``kill``, ``power``, or ``mixed`` for both.
+    """
+
+    how: Literal["kill", "power", "mixed"]
+    round_ms: Ms
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.points: Counter[str] = Counter()
+        """The number of crashes at each point."""
+        self.rounds = 1
+        self.lost_bytes = 0
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        """Starts a task for each server, and one that keeps the disks busy."""
+        await _stalls(context).stall(self.order[0], 0)
+        for place, node in enumerate(self.order):
+            rng = derive(self.seed, f"node/{place}")
+            self.tasks.append(asyncio.create_task(self._crash_repeatedly(context, node, rng)))
+        self.tasks.append(asyncio.create_task(self._provoke(context)))
+        what = {"kill": "SIGKILL", "power": "power lost", "mixed": "SIGKILL or power lost"}
+        data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
+        return Resolved(f"{what[self.how]} between two file operations", data)
+
+    async def _provoke(self, context: FaultContext) -> None:
+        rng = derive(self.seed, "provoke")
+        while True:
+            for _ in range(3):
+                node = rng.choice(self.order)
+                context.burst(node, rng.randint(1, 8))
+                await asyncio.sleep(self.round_ms / 3000)
+                if isinstance(context.target, HasCompaction) and rng.random() < 0.7:
+                    await compact(context, node)
+            self.rounds += 1
+
+    async def _crash_repeatedly(self, context: FaultContext, node: str, rng: Random) -> None:
+        again = False
+        while True:
+            # A disk fault or a restart needs its server as it is.
+            if node in context.held(DOWN):
+                point = await _stalls(context).stall(node, 0)
+            else:
+                spared = [it for it, crashes in self.points.items() if crashes >= self.rounds]
+                point = await _stalls(context).stall(node, CHANCE, () if again else spared)
+            if point is None:
+                await asyncio.sleep(POLL_S)
+                continue
+            power = self.how == "power" or (self.how == "mixed" and rng.random() < 0.5)
+            await shielded(self._crash(context, node, point, power=power))
+            await asyncio.sleep(log_uniform(rng, 1, LONGEST_DOWN_MS) / 1000)
+            await self.start(context, (node,))
+            again = rng.random() < AGAIN
+
+    async def _crash(self, context: FaultContext, node: str, point: str, *, power: bool) -> None:
+        processes = context.cluster.processes
+        self.points[point] += 1
+        self.take_down(context, node)
+        if power and isinstance(processes, PowerControl):
+            lost = await processes.power_off(node)
+            self.lost_bytes += lost
+        else:
+            await processes.kill(node)
+        await _stalls(context).stall(node, 0)
+
+    async def prove(self, context: FaultContext) -> Proof:
+        """Checks that a server has crashed between two file operations."""
+
+        async def crashed() -> bool:
+            return bool(self.points) or context.is_late()
+
+        await until(crashed, EFFECT_LIMIT_S)
+        figures = {
+            "points": freeze(dict(sorted(self.points.items()))),
+            "lost_bytes": self.lost_bytes,
+        }
+        if not self.points:
+            return Proof(False, "no server changed a file", figures)
+        points = ", ".join(f"{count} {point}" for point, count in sorted(self.points.items()))
+        return Proof(True, f"crashes: {points}", figures)
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Lets the disks work normally, and restarts the servers."""
+        await stop(self.tasks)
+        for node in self.order:
+            # A server that has just stalled cannot continue.
+            if point := await _stalls(context).stall(node, 0):
+                await self._crash(context, node, point, power=self.how == "power")
+        return await self.restart(context, "no server stalls any more", self.killed)
+
+
+def _stalls(context: FaultContext) -> StallsDisks:
+    disks = disks_of(context)
+    if not isinstance(disks, StallsDisks):
+        raise EnvironmentFailure("the disks of these nodes cannot stall a server")
+    return disks
+
+
+class Crash(Family):
+    """Crashes servers between two file operations, whether these are rare or frequent."""
+
+    name = "crash"
+    capability = colour = "disk"
+    letter = "G"
+    injection = CrashFault
+    by_name_on_real_nodes = True
+    weight = 6
+    variants: Mapping[str, Variant] = {
+        "mixed": Variant("servers are killed or lose their power", every_second=True),
+        "kill": Variant("servers are killed between two file operations"),
+        "power": Variant("servers lose their power between two file operations"),
+    }
+
+    def draw(self, draft: Draft) -> dict[str, Value]:
+        return {
+            "how": draft.variant,
+            "order": draft.order(),
+            "round_ms": draft.rng.randint(250, 700),
+            "seed": draft.rng.getrandbits(30),
+        }

@@ -1,0 +1,109 @@
+"""A transfer of the leadership to a node that cannot take it.
+
+The leader has to give the transfer up, and the node has to rejoin, perhaps from a later term.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from random import Random
+from typing import Any, Literal
+
+from harness.core.protocols import (
+    FaultContext,
+    HasTransfer,
+    NodeStatus,
+    ReportsLogs,
+    Resolved,
+    Target,
+    Variant,
+)
+from harness.nemesis.faults import REFUSED
+from harness.nemesis.rounds.base import ASK_S, POLL_S, Steering, SteeringFault, await_system
+from harness.nemesis.shapes import around, between
+
+RESUME_S = 7.0
+"""How long a fault waits for the next write. The availability check allows less time."""
+
+
+@dataclass(kw_only=True)
+class HandoverFault(SteeringFault):
+    """Holds the packets of a follower, and transfers the leadership to it. There is one round.
+
+    With ``how="mute"``, the follower still hears the leader, so it begins an election in vain. It
+    stays cut off until the others write again. Then its packets arrive, or are lost.
+    """
+
+    how: Literal["mute", "away"]
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        self.chosen: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        await super().begin(context)
+        self.over = True
+        waiting: list[asyncio.Future[Any]] = [self.chosen, *self.tasks]
+        await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+        if not self.chosen.done():
+            await self.finish()  # raises the exception that ended the round
+        node = self.chosen.result()
+        state = "is not heard" if self.how == "mute" else "is cut off"
+        return Resolved(f"leadership offered to {node}, which {state}", {"nodes": (node,)})
+
+    async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        target = context.target
+        assert isinstance(target, HasTransfer) and isinstance(target, ReportsLogs)
+        node = self.followers(rng, leader.node)[0]
+        self.chosen.set_result(node)
+        mute = between((node,), self.order)
+        if self.how == "away":
+            await self.hold(context, around(node, self.order))
+            context.burst(leader.node, rng.choice((0, 4)))
+            await self.hops(2)
+        else:
+            # The leader must still hear that the follower has all entries.
+            await self.hold(context, mute - {(node, leader.node)})
+        with suppress(*REFUSED):
+            await target.transfer(context.cluster, node, 1.0)
+            self.counts["transfers"] += 1
+        if self.how == "mute":
+            await self.hops(1)
+            await self.hold(context, mute)
+
+        async def ends() -> int:
+            logs = await target.logs(context.cluster, ASK_S)
+            return max((it.last_index for it in logs.values()), default=0)
+
+        before = await ends()
+
+        async def resumed() -> bool:
+            return await ends() > before
+
+        self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)
+        if rng.random() < 0.5:
+            self.take(context, self.held)
+
+    def outcome(self) -> str:
+        accepted = "accepted" if self.counts["transfers"] else "refused"
+        writes = "writes" if self.counts["resumed"] else "no writes"
+        return f"the transfer was {accepted}, and {writes} followed"
+
+
+class Handover(Steering):
+    """Transfers the leadership to a node that cannot take it."""
+
+    name = "handover"
+    letter = "I"
+    weight = 3
+    injection = HandoverFault
+    requires = (HasTransfer, "its leadership cannot be transferred")
+    latency_ms = (2, 4)
+    variants: Mapping[str, Variant] = {
+        "mute": Variant("the node begins its election, but the others do not hear it"),
+        "away": Variant("the node is cut off"),
+    }
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        silent = None if isinstance(target, ReportsLogs) else "its nodes do not report their logs"
+        return super().unfit(target, simulated=simulated) or silent

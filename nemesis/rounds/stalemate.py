@@ -1,0 +1,82 @@
+"""Several elections fail, and then a bare majority has to elect a leader.
+
+With pre-votes, an election that begins nearly always succeeds. So terms rarely differ by more than
+one, and the node with the newest log rarely has the lowest term.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from random import Random
+
+from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Variant
+from harness.nemesis.rounds.base import ASK_S, ELECTION_S, Steering, SteeringFault, await_system
+from harness.nemesis.selectors import majority
+
+
+@dataclass(kw_only=True)
+class StalemateFault(SteeringFault):
+    """Cuts off a leader with a tail, and loses the votes of the next elections."""
+
+    what = "elections fail, and then a bare majority with different terms has to elect a leader"
+
+    async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        quorum, others = majority(len(self.order)), self.followers(rng, leader.node)
+        await self.separate(context, [leader.node, *others[quorum:]])
+        context.burst(leader.node, rng.choice((0, 4, 8)))
+        await self.hops(2)
+        for _ in range(rng.randint(1, 3)):
+            await self._spoil_election(context, rng, others[:quorum])
+            if rng.random() < 0.3:
+                await self.restart_now(context, rng.choice(self.order))
+        rng.shuffle(others)
+        nodes = [leader.node, *others] if rng.random() < 0.7 else [*others, leader.node]
+        await self.separate(context, nodes[:quorum])
+
+        async def has_leader() -> bool:
+            statuses = await _statuses(context, nodes[:quorum])
+            return any(it.role == "leader" and it.term > leader.term for it in statuses)
+
+        self.counts["elections"] += await self.require(context, nodes[quorum:], has_leader)
+        await self.hops(rng.uniform(0, 6))
+
+    async def _spoil_election(
+        self, context: FaultContext, rng: Random, group: Sequence[str]
+    ) -> None:
+        """Connects a group until one of its nodes begins a new term."""
+        term = max((it.term for it in await _statuses(context, group)), default=0)
+
+        async def has_begun() -> bool:
+            return any(it.term > term for it in await _statuses(context, group))
+
+        await self.separate(context, group)
+        limit_s = min(ELECTION_S / 2, context.left_s())
+        self.counts["spoiled"] += await await_system(
+            context, has_begun, limit_s, self.latency_ms / 2000
+        )
+        await self.separate(context)
+        await self.hops(rng.uniform(1, 3))
+
+    def outcome(self) -> str:
+        counts = self.counts
+        return f"interrupted elections: {counts['spoiled']}, leaders: {counts['elections']}"
+
+
+async def _statuses(context: FaultContext, nodes: Sequence[str]) -> list[NodeStatus]:
+    assert isinstance(context.target, HasLeader)
+    statuses = await context.target.statuses(context.cluster, ASK_S)
+    return [statuses[it] for it in nodes if it in statuses]
+
+
+class Stalemate(Steering):
+    """Lets elections fail, and then leaves only a bare majority with different terms."""
+
+    name = "stalemate"
+    letter = "ST"
+    weight = 3
+    injection = StalemateFault
+    latency_ms = (12, 16)
+    variants: Mapping[str, Variant] = {
+        "votes": Variant("the votes of one to three elections in a row are lost")
+    }

@@ -1,0 +1,123 @@
+"""Chooses by their logs and terms which nodes take part in each election.
+
+A random majority nearly always contains the best log. The rules of elections and commits matter
+only if the logs differ, and if the majority has just enough of the committed entries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import Literal
+
+from harness.core.protocols import FaultContext, LogStatus, NodeStatus, ReportsLogs, Variant
+from harness.nemesis.rounds.base import ASK_S, STEERING, Steering, SteeringFault
+from harness.nemesis.selectors import majority
+from harness.nemesis.shapes import between
+
+Rank = Callable[[LogStatus], tuple[int, ...]]
+
+FIRST: Mapping[str, Rank] = {
+    "oldest": lambda it: (it.last_term, it.last_index),
+    "newest": lambda it: (-it.last_term, -it.last_index),
+    "longest": lambda it: (-it.last_index, it.last_term),
+    "lowest term": lambda it: (it.term, -it.last_index),
+}
+"""The rules that choose the first node of a majority. The others have the oldest logs."""
+
+
+def survivors(
+    logs: Mapping[str, LogStatus], nodes: Sequence[str], rule: str, size: int
+) -> list[str]:
+    """Chooses ``size`` of the nodes by a rule of :data:`FIRST`. Earlier nodes win ties."""
+    first = sorted(nodes, key=lambda node: FIRST[rule](logs[node]))[:1]
+    oldest = sorted(nodes, key=lambda node: FIRST["oldest"](logs[node]))
+    return [*first, *(node for node in oldest if node not in first)][:size]
+
+
+@dataclass(kw_only=True)
+class SurvivorsFault(SteeringFault):
+    """Lets several leaders in a row reach only some nodes, and only for a few messages.
+
+    After each leader, a bare majority without this leader stays connected and elects the next one.
+    With ``how="kill"``, the leader is also killed, and restarts when it is chosen again.
+    """
+
+    how: Literal["cut", "kill"]
+
+    what = "majorities that are chosen by their logs and terms elect one leader after the other"
+
+    async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        assert isinstance(context.target, ReportsLogs)
+        quorum = majority(len(self.order))
+        group = [leader.node, *self.followers(rng, leader.node)]
+        logs: dict[str, LogStatus] = {}
+        for number in range(rng.randint(3, 5)):
+            await self._lead(context, rng, leader.node, group, first=number == 0)
+            if self.over and number and context.held(STEERING):
+                return  # Another fault waits for its turn.
+            logs = {it: logs[it] for it in self.down if it in logs}
+            logs |= await context.target.logs(context.cluster, ASK_S)
+            able = [node for node in self.followers(rng, leader.node) if node in logs]
+            if len(able) < quorum:
+                return
+            group = survivors(logs, able, rng.choice(tuple(FIRST)), quorum)
+            if self.how == "kill":
+                await self.kill(context, leader.node)
+            await self.start(context, group)
+            if rng.random() < 0.8:
+                self.take(context, self.links)
+            if rng.random() < 0.3:
+                await self._race(context, rng, leader)
+            await self.hold(context, self.links - between(group, group))
+            new = await self.elected(context, leader, self.latency_ms / 1000)
+            if new is None:
+                return
+            leader = new
+            group = group if new.node in group else [new.node, *group[:-1]]
+            ends = {(logs[it].last_term, logs[it].last_index) for it in group if it in logs}
+            self.counts.update(elections=1, unequal=len(ends) > 1)
+
+    async def _race(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        """Lets all nodes campaign together, while links hold and release packets at random.
+
+        So nodes hear of candidates and terms in any order.
+        """
+        await self.time_out(context)
+        self.take(context, between((leader.node,), self.order))
+        share = rng.uniform(0.3, 0.7)
+        for _ in range(rng.randint(6, 14)):
+            await self.hold(context, [it for it in sorted(self.links) if rng.random() < share])
+            await self.hops(rng.uniform(0.3, 1.2))
+
+    async def _lead(
+        self, context: FaultContext, rng: Random, leader: str, group: Sequence[str], *, first: bool
+    ) -> None:
+        """Lets a leader reach some of its group for a short time. Then all links hold."""
+        others = [node for node in group if node != leader]
+        most = majority(len(self.order)) - 1
+        reach = rng.randint(0, most - 1) if first or rng.random() < 0.5 else most
+        reached = (leader, *rng.sample(others, min(reach, len(others))))
+        await self.hold(context, self.links - between(reached, reached))
+        context.burst(leader, rng.randint(6, 20) if first else rng.choice((0, 0, 2, 8)))
+        await self.hops(rng.uniform(1, 7))
+        await self.hold(context, self.links)
+
+    def outcome(self) -> str:
+        counts = self.counts
+        return f"elections: {counts['elections']}, among unequal logs: {counts['unequal']}"
+
+
+class Survivors(Steering):
+    """Chooses by their logs and terms which nodes stay alive and connected."""
+
+    name = "survivors"
+    letter = "E"
+    injection = SurvivorsFault
+    requires = (ReportsLogs, "its nodes do not report where their logs end")
+    latency_ms = (7, 12)
+    variants: Mapping[str, Variant] = {
+        "cut": Variant("all nodes except a chosen majority are cut off"),
+        "kill": Variant("as with cut, and each leader is killed"),
+    }

@@ -1,0 +1,1 @@
+"""The user's own system, and the clients that users write."""

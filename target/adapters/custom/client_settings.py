@@ -1,0 +1,44 @@
+"""Asks a user's client, which is a class or a program, what it asks of the system."""
+
+from __future__ import annotations
+
+import json
+
+from harness.core.operations import Outcome
+from harness.core.settings import ADVICE, LIMIT_S, Settings, has_settings
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.program_client import SETTINGS, ProgramClient
+from harness.target.adapters.custom.user_client import ClientThread, Instance
+
+PROGRAM_S = 0.8 * LIMIT_S
+"""The time limit for a program. It ends first, because a program need not answer."""
+
+
+async def settings_of_class(kind: type, node: Node) -> Settings:
+    """Calls ``settings()`` of a new object of the class, which makes no other calls."""
+    if not has_settings(kind):
+        return Settings(advice=ADVICE.format("client"))
+    client, thread = Instance(kind, node), ClientThread(node)
+    try:
+        await client.make()
+        # Also in a class with coroutines, an ordinary method must not block the other clients.
+        answer = await client.ask_in(thread, "settings")
+        found: Settings = await thread.run(Settings.of, answer)
+        return found
+    finally:
+        thread.end()
+        await client.close()
+
+
+async def settings_of_program(program: ProgramClient) -> Settings:
+    """Sends the request ``settings`` to a program, and ends the program.
+
+    A program that does not know the request may treat it as a read. So only an object counts.
+    """
+    try:
+        done = await program.invoke(SETTINGS, PROGRAM_S)
+    finally:
+        await program.close()
+    if done.outcome is Outcome.OK and isinstance(answer := json.loads(str(done.value)), dict):
+        return Settings.of(answer)
+    return Settings(advice='Let the client answer {"f": "settings"} with {"ok": {NAME: VALUE}}.')

@@ -1,0 +1,99 @@
+"""Command lines with placeholders, so that one command works for all nodes.
+
+``{node}`` is the node's name, ``{index}`` its number (from 1), and ``{address}`` its address.
+``{home}`` is the node's own folder, and ``{data}`` a folder in it for data that must not be lost.
+
+``{peers:7000}`` lists the other nodes as ``address:7000,address:7000``, and ``{nodes:7000}`` lists
+all nodes. Instead of the port, you can give the text for each node. For example,
+``{nodes:{node}=http://{address}:2380}`` becomes
+``n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380``.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Mapping
+from pathlib import Path
+
+from harness.core.cluster import Cluster, Place
+from harness.core.errors import UsageError
+from harness.target.adapters.custom.client_node import Node
+
+_SIMPLE = r"\{(node|index|address|home|data)\}"
+_LIST = re.compile(r"\{(peers|nodes):((?:[^{}]|\{[^{}]*\})+)\}")
+_PORT = re.compile(r"\{(address|nodes):(\d+)\}")
+_KNOWN = "{node}, {index}, {address}, {home}, {data}, {peers:PORT}, {nodes:PORT}"
+
+
+def words_of(command: str) -> list[str]:
+    """Splits a command into words, as a shell does. The names of existing files become absolute
+    paths, because servers run in folders of their own.
+
+    Raises:
+        UsageError: the command is empty or cannot be split.
+    """
+    try:
+        words = shlex.split(command)
+    except ValueError as error:
+        raise UsageError(f"not a command: {command!r} ({error})") from None
+    if not words:
+        raise UsageError("the command is empty")
+    first, *others = words
+    return [_found(first) if "/" in first else first, *map(_found, others)]
+
+
+def _found(word: str) -> str:
+    # Links are not resolved: the Python of a virtual environment finds its packages by its own
+    # path.
+    # Path.is_file would raise an error for a word that is too long to be a path.
+    return str(Path(word).absolute()) if os.path.isfile(word) else word  # noqa: PTH113
+
+
+def expand(command: str, place: Place) -> tuple[str, ...]:
+    """The command that starts a node's server.
+
+    Raises:
+        UsageError: there is an unknown placeholder.
+    """
+    about = {
+        node: {
+            "node": node,
+            "index": str(number),
+            "address": address,
+            "home": place.home,
+            "data": f"{place.home}/data",
+        }
+        for number, (node, address) in enumerate(place.addresses.items(), start=1)
+    }
+
+    def listed(match: re.Match[str]) -> str:
+        each = match[2] if not match[2].isdigit() else f"{{address}}:{match[2]}"
+        meant = [node for node in about if match[1] == "nodes" or node != place.node]
+        return ",".join(_filled(each, about[node]) for node in meant)
+
+    return tuple(_filled(_LIST.sub(listed, word), about[place.node]) for word in words_of(command))
+
+
+def _filled(text: str, values: Mapping[str, str]) -> str:
+    filled = re.sub(_SIMPLE, lambda match: values[match[1]], text)
+    strange = re.search(r"\{[a-z]+(:[^}]*)?\}", filled)
+    if strange:
+        raise UsageError(f"unknown placeholder {strange[0]} (there are: {_KNOWN})")
+    return filled
+
+
+def expand_client(command: str, cluster: Cluster, node: str) -> list[str]:
+    """The command that starts a client.
+
+    ``{node}`` is the node's name, and ``{address:PORT}`` becomes ``host:port``. ``{nodes:PORT}`` is
+    such an address for each node, with the client's own node first.
+    """
+    own = Node(node, cluster)
+
+    def reached(match: re.Match[str]) -> str:
+        port = int(match[2])
+        return ",".join(map(str, own.seeds(port) if match[1] == "nodes" else [own.address(port)]))
+
+    return [_PORT.sub(reached, word).replace("{node}", node) for word in words_of(command)]

@@ -1,0 +1,94 @@
+"""Watches the connections that users' clients make.
+
+They show whether a request can have been sent, and whether another node may have answered it.
+"""
+
+from __future__ import annotations
+
+import contextvars
+import logging
+import sys
+from contextlib import suppress
+from functools import cache
+from socket import socket
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from harness.core.sockets import network_of
+from harness.target.adapters.custom.client_node import Node, private_nodes
+
+_connections: contextvars.ContextVar[list[Any] | None] = contextvars.ContextVar(
+    "connecting", default=None
+)
+"""The addresses to which the current call has tried to connect."""
+_called: contextvars.ContextVar[Node | None] = contextvars.ContextVar("called", default=None)
+"""The node that the current call belongs to."""
+_sockets: WeakKeyDictionary[socket, str] = WeakKeyDictionary()
+"""The sockets of all clients, and the address of each."""
+
+
+def begin_call(node: Node) -> list[Any]:
+    """Starts to watch a call in this context. The returned list gets each address that it tries."""
+    tried: list[Any] = []
+    _connections.set(tried)
+    _called.set(node)
+    return tried
+
+
+def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
+    """Records a connection attempt. Refuses one from the host's network to a node's own address.
+
+    Outside the cluster's network, another computer may have the same address as a node.
+    """
+    if event != "socket.connect":
+        return
+    (made, address), addresses, called = arguments, _connections.get(), _called.get()
+    if addresses is not None:
+        addresses.append(repr(address))
+    if isinstance(address, tuple):
+        nodes = [called] if called else [it() for it in private_nodes.keyrefs()]
+        node = next((it for it in nodes if it is not None and it.hides(address[0])), None)
+        if node is not None and (node.loop is None or _is_on_host(made)):
+            advice = "create the connection and its threads in the client's __init__"
+            raise ConnectionRefusedError(
+                f"only nodes can reach {address[0]} from this thread: use node.address(PORT), "
+                + (f"or {advice}" if node.loop else "and raise harness.Failed after a redirect")
+            )
+        if called is not None:
+            called.note_connection(address[0])
+    if addresses is not None:
+        with suppress(TypeError):  # a socket of the C class has no weak references
+            _sockets[made] = repr(address)
+
+
+def _is_on_host(made: socket) -> bool:
+    """Whether a socket is in the host's network. False if the kernel is too old to tell."""
+    return network_of(made) == _host_network() != b""
+
+
+@cache
+def _host_network() -> bytes:
+    with socket() as made:
+        return network_of(made)
+
+
+def open_connections() -> set[str]:
+    """The addresses to which clients have open sockets."""
+    made = (it() for it in _sockets.keyrefs())
+    return {_sockets[it] for it in made if it is not None and it.fileno() >= 0}
+
+
+@cache
+def watch_libraries() -> None:
+    """Starts to record the connections that calls make, and hides the warnings of libraries.
+
+    The connections are recorded by a hook for Python's audit event ``socket.connect``. The hook
+    stays until the process ends.
+
+    Libraries warn of each connection that a fault breaks. These warnings are not printed, unless
+    the user has configured ``logging``.
+    """
+    _host_network()  # only the harness's own threads can find it out
+    sys.addaudithook(_note_connection)
+    if logging.lastResort is not None:
+        logging.lastResort.addFilter(lambda record: record.name == "asyncio")

@@ -1,0 +1,375 @@
+"""The user's own system: a client, and a command or containers that provide the nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Mapping
+from itertools import chain
+from pathlib import Path
+from typing import Any
+
+from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.errors import UsageError
+from harness.core.operations import MISMATCH, Call, Outcome
+from harness.core.programs import Program
+from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
+from harness.core.settings import Settings
+from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
+from harness.core.values import Value, show
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.client_settings import settings_of_class, settings_of_program
+from harness.target.adapters.custom.command_line import expand, words_of
+from harness.target.adapters.custom.connections import watch_libraries
+from harness.target.adapters.custom.program_client import LEADER, ProgramClient
+from harness.target.adapters.custom.steps import Pauses
+from harness.target.adapters.custom.user_client import (
+    MISTAKES,
+    Instance,
+    UserClient,
+    functions_of,
+    has_operations,
+)
+from harness.target.adapters.readiness import (
+    STATUS_S,
+    await_ready,
+    log_tail,
+    no_common_leader,
+    running_nodes,
+)
+
+PROBES = {"read": None, "dequeue": None, "generate": None, "snapshot": ("x",), "acquire": 0}
+"""Harmless calls that show whether a node serves, as pairs of function and argument.
+
+They use a key that no workload uses.
+"""
+
+EMPTY_READ = Call(TXN, None, ((READ, 0, None),))
+"""The same for workloads of transactions. Their keys begin at 1."""
+
+WITH_FILES = """\
+while [ "$1" != -- ]; do [ -e "$1" ] || printf '%s\\n' "$2" >"$1"; shift 2; done
+shift
+exec "$@"
+"""
+"""A shell script that writes missing files and then starts the server.
+
+It keeps existing files, because the server may have changed them.
+"""
+
+NO_VALUE: Mapping[str, tuple[Value, ...]] = {
+    "register": (None,),
+    "cas-register": (None,),
+    "set": (None, ()),
+    "append": (None, ()),
+    "counter": (None, 0),
+}
+"""Workload → what a read may return if the key has no value."""
+
+ABSENT = "no-value"
+"""A key that is never written."""
+
+LEADER_S = 5.0
+"""The time limit for one call of a client's ``leader()``."""
+
+_NOT_FOUND = re.compile(r"\b404\b|KeyError|not ?found", re.IGNORECASE)
+"""Matches errors with which many systems and clients answer if a key has no value."""
+
+
+class CustomTarget:
+    """Your own system: --client calls it, and --compose, --containers or --server provides its
+    nodes."""
+
+    name = "custom"
+    promise = "linearizable operations"
+    caller: type | str = ""
+    """The client that is used if the options name none."""
+    command = ""
+    """The command that starts a server if the options have none."""
+    programs: tuple[Program, ...] = ()
+    """The programs that ``command`` needs.
+
+    If this is empty, the first word of ``command`` is the only program.
+    """
+    library = ""
+    """The Python package that the client needs, if any."""
+    takes_isolation = True
+    """The client learns the level that ``--isolation`` asks for."""
+
+    def __init__(self, options: TargetOptions) -> None:
+        """Takes the client from the options.
+
+        It is a class (:mod:`~harness.target.adapters.custom.user_client`) or a command
+        (:mod:`~harness.target.adapters.custom.program_client`).
+
+        Raises:
+            UsageError: there is no client, or it has no operation for the workload.
+        """
+        self._options = options
+        self._client = options.client or self.caller
+        self._server = options.server or self.command
+        if not self._client:
+            raise UsageError("no client given: pass --client (harness new client NAME writes one)")
+        self.name = options.name or self.name
+        self.in_cluster_network = not options.host_network
+        self._needs_set_up = hasattr(self._client, "set_up_cluster")
+        self._asks_program = isinstance(self._client, str)
+        """Whether it is still unknown if the client program can name the leader."""
+        if isinstance(self._client, type):
+            watch_libraries()
+            # Without a workload, the client may have only methods of its own.
+            needed = options.workload or has_operations(self._client)
+            self.functions = functions_of(self._client) if needed else frozenset()
+            self.gives_positions = hasattr(self._client, "position")
+            if hasattr(self._client, "leader"):
+                self.statuses = self._statuses
+        self._no_value = NO_VALUE.get(options.workload, ())
+        self._leader_calls: dict[str, asyncio.Task[Any]] = {}
+        self._leader_programs: dict[tuple[str, str], ProgramClient] = {}
+        """(node, address) → a program that names the leader. It stays, as it may start slowly."""
+        self._tokens: dict[Value, Any] = {}
+        self._unknown_leaders: set[str] = set()
+        """Answers of ``leader()`` that do not name a node."""
+        self._leader_error = "no node names one"
+        if self._server:
+            # Reports an unknown placeholder early.
+            expand(self._server, Place("n1", {"n1": "127.0.0.1"}, "", "", ""))
+        if options.server or (self._server and not self.programs):
+            program, *others = words_of(self._server)
+            self.programs = (Program(program, ""),)
+            files = (Path(it) for it in (program, *others) if Path(it).is_absolute())
+            self.folders = tuple({str(it.parent) for it in files if it.is_file()})
+
+    def server(self, place: Place) -> ServerSpec:
+        """The command that starts a node."""
+        argv = expand(self._server, place) if self._server else ()
+        files = self.files(place) if self._server == self.command else {}
+        if not files:
+            return ServerSpec(argv)
+        return ServerSpec(("sh", "-c", WITH_FILES, "sh", *chain(*files.items()), "--", *argv))
+
+    def files(self, place: Place) -> Mapping[str, str]:  # noqa: ARG002
+        """The files that a node needs in its home before ``command`` starts for the first time.
+
+        Returns the text of each file by its path.
+        """
+        return {}
+
+    def client(self, cluster: Cluster, node: str, _process: int) -> Client:
+        """A client that talks to ``node``."""
+        return self._new_client(cluster, node, _process)
+
+    def _new_client(
+        self, cluster: Cluster, node: str, process: int = 0
+    ) -> UserClient | ProgramClient:
+        options = self._options
+        if isinstance(self._client, str):
+            return ProgramClient(self._client, cluster, node, options)
+        own, pauses = self._node(cluster, node), Pauses.of(options, process)
+        return UserClient(self._client, own, self._tokens, options.model, pauses)
+
+    def _node(self, cluster: Cluster, name: str) -> Node:
+        return Node(name, cluster, self._options.isolation)
+
+    async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
+        """Returns when every running node has answered a call, and at least one call succeeded.
+
+        Not all calls have to succeed, because followers may refuse them. If the client has
+        ``leader()``, the nodes must also agree on a leader.
+
+        Raises:
+            UsageError: the client has a mistake.
+        """
+
+        async def problem() -> str:
+            if self._needs_set_up and (failed := await self._set_up(cluster)):
+                return failed
+            running = await running_nodes(cluster)
+            asked = await asyncio.gather(*(self._probe(cluster, it) for it in running))
+            silent = [words for answered, words in asked if not answered]
+            refused = [words for _, words in asked]
+            if silent or not running or all(refused):
+                return next(iter([*silent, *refused]), "no node runs")
+            return await self._leader_problem(cluster, running)
+
+        await await_ready(problem, timeout_s)
+
+    async def _set_up(self, cluster: Cluster) -> str:
+        """Calls the client's ``set_up_cluster()`` at the first node. Returns what went wrong.
+
+        Raises:
+            UsageError: the client has a mistake.
+        """
+        assert isinstance(self._client, type)
+        node = cluster.nodes[0]
+        client = Instance(self._client, self._node(cluster, node))
+        try:
+            await client.make()
+            await client.ask("set_up_cluster")
+        except Exception as error:  # the servers may still be starting
+            words = f"set_up_cluster() raised {type(error).__name__}: {error}"
+            if isinstance(error, MISTAKES):
+                raise UsageError(f"the client has a mistake: {words}") from None
+            return words + log_tail(cluster, node)
+        finally:
+            await client.close()
+        self._needs_set_up = False
+        return ""
+
+    async def check_client(self, cluster: Cluster) -> None:
+        """Checks what reads return for a key without a value.
+
+        Otherwise the run would report a value that was never written.
+
+        Raises:
+            UsageError: a read returned something else.
+        """
+        for node in await running_nodes(cluster) if self._no_value else ():
+            client = self._new_client(cluster, node)
+            try:
+                done = await client.invoke(Call("read", ABSENT), STATUS_S)
+            finally:
+                await client.close()
+            if done.outcome is Outcome.OK and done.value not in self._no_value:
+                raise UsageError(
+                    f"the client's read returned {show(done.value)} for a key that has no value: "
+                    "return None instead"
+                )
+
+    async def client_settings(self, cluster: Cluster) -> Settings:
+        """Asks a client of the first node what it asks of the system."""
+        node = cluster.nodes[0]
+        if isinstance(self._client, type):
+            return await settings_of_class(self._client, self._node(cluster, node))
+        return await settings_of_program(ProgramClient(self._client, cluster, node, self._options))
+
+    def _of_own_servers(self, settings: Mapping[str, object]) -> Mapping[str, object]:
+        """Returns settings that follow from ``command``, or none if the user starts the servers."""
+        is_own = self._server == self.command and not isinstance(self, ExternalContainers)
+        return settings if is_own else {}
+
+    async def _probe(self, cluster: Cluster, node: str) -> tuple[bool, str]:
+        """Calls a node. Returns whether it answered, and what is wrong with it, if anything."""
+        functions = getattr(self, "functions", PROBES)
+        f = next((it for it in PROBES if it in functions), None)
+        if self._options.model in TRANSACTION_MODELS:
+            f, writes = TXN, False
+        elif f is None:
+            return True, ""
+        else:
+            writes = "write" in functions
+        client = self._new_client(cluster, node)
+        try:
+            call = EMPTY_READ if f == TXN else Call(f, "ready", PROBES[f])
+            done = await client.invoke(call, STATUS_S)
+            answered = client.answered
+            if f == TXN and done.outcome is Outcome.OK and done.value != call.value:
+                raise UsageError(
+                    f"The client's transaction returned {show(done.value)} for a key that has no "
+                    "value. Return None for such a read."
+                )
+            if isinstance(client, UserClient) and done.error is None and writes:
+                # This only shows mistakes in the method. The result does not matter.
+                await client.invoke(Call("write", "ready", 0), STATUS_S)
+            if f == "acquire" and done.outcome is Outcome.OK:
+                # Otherwise the next caller would have to wait for the lock.
+                await client.invoke(Call("release", "ready", done.value), STATUS_S)
+            if isinstance(client, UserClient) and client.mistake:
+                raise UsageError(f"the client has a mistake: {client.mistake}")
+        finally:
+            await client.close()
+        words = "" if done.error in (None, MISMATCH) else f"{node}: {done.error}"
+        if f == "read" and _NOT_FOUND.search(words):
+            words += " (if a key has no value, read must return None)"
+        return answered, words and words + log_tail(cluster, node)
+
+    async def _leader_problem(self, cluster: Cluster, running: list[str]) -> str:
+        """Why the nodes do not agree on a leader yet, as text.
+
+        Empty if they agree, or if the client has no ``leader()``.
+        """
+        if self._asks_program:
+            await self._find_out_if_program_names_leader(cluster, running)
+        if not hasattr(self, "statuses"):
+            return ""
+        statuses = await self._statuses(cluster, STATUS_S)
+        unknown = next((it for it in self._unknown_leaders if it not in cluster.nodes), None)
+        if unknown is not None:
+            nodes = ", ".join(cluster.nodes)
+            raise UsageError(f"the client's leader() returned {unknown!r}; the nodes are {nodes}")
+        # Some nodes only know whether they lead themselves.
+        leaders = {it.leader for node, it in statuses.items() if node in running} - {None}
+        if len(leaders) == 1 and len(statuses) >= len(running):
+            return ""
+        return no_common_leader(statuses, self._leader_error)
+
+    async def _find_out_if_program_names_leader(self, cluster: Cluster, nodes: list[str]) -> None:
+        """Asks the client program for the leader, which it need not support.
+
+        A program that does not know the request may treat it as a read. So only a node, true and
+        false count as answers.
+        """
+        answers = await asyncio.gather(*(self._ask_leader(cluster, it) for it in nodes))
+        if any(isinstance(it, bool) or (it and _node_of(str(it), cluster)) for it in answers):
+            self.statuses = self._statuses
+        else:
+            for program in self._leader_programs.values():
+                await program.close()
+        self._asks_program = False
+
+    async def _statuses(self, cluster: Cluster, timeout_s: float) -> Mapping[str, NodeStatus]:
+        """Asks each node for the leader. Returns the status of each node that answers.
+
+        The client's ``leader()`` returns a node's name or address, or True for the node itself.
+        """
+        for node in cluster.nodes:
+            if node not in self._leader_calls or self._leader_calls[node].done():
+                self._leader_calls[node] = asyncio.create_task(self._ask_leader(cluster, node))
+        await asyncio.wait(self._leader_calls.values(), timeout=timeout_s)
+        found = {}
+        for node, task in self._leader_calls.items():
+            answer = task.result() if task.done() else None
+            if answer is not None:
+                leader = node if answer is True else _node_of(str(answer), cluster)
+                if leader is None and answer:
+                    self._unknown_leaders.add(str(answer))
+                role = "leader" if leader == node else "follower" if leader else "candidate"
+                found[node] = NodeStatus(node, role, 0, leader)
+        return found
+
+    async def _ask_leader(self, cluster: Cluster, node: str) -> Any:
+        if isinstance(self._client, str):
+            key = node, cluster.addresses[node]
+            if key not in self._leader_programs:
+                program = ProgramClient(self._client, cluster, node, self._options)
+                self._leader_programs[key] = program
+            done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
+            self._leader_error = done.error or self._leader_error
+            return done.value
+        client = None
+        try:
+            # This fails, too, if the cluster has ended since the question was asked.
+            client = Instance(self._client, self._node(cluster, node))
+            async with asyncio.timeout(LEADER_S):
+                await client.make()
+                return await client.ask("leader")
+        except Exception as error:  # a client may raise anything if its node is down
+            self._leader_error = f"the client's leader() raised {type(error).__name__}: {error}"
+            return None
+        finally:
+            if client is not None:
+                await client.close()
+
+
+def _node_of(answer: str, cluster: Cluster) -> str | None:
+    """Finds the node that ``leader()`` has named. None if it did not name exactly one node.
+
+    The answer may contain the name of the node, a part of its name (``a`` means the container
+    ``shop_a_1``), or its address.
+    """
+    if answer in cluster.nodes:
+        return answer
+    parts = answer.replace("/", " ").replace(":", " ").split()
+    named = [it for it in cluster.nodes if it in parts or cluster.addresses[it] in parts]
+    named = named or [it for it in cluster.nodes if {*parts} & {*re.split(r"[-_.]", it)}]
+    return named[0] if len(named) == 1 else None

@@ -1,0 +1,417 @@
+"""Clients that users write as a Python class. A method is an operation, and may use any library.
+
+    class Shop:
+        def __init__(self, node): self.url = f"http://{node.address(8000)}"
+        def read(self, key): …
+        def write(self, key, value): …
+
+Methods may be coroutines. Other methods run in one thread per client. So a library may block, and
+may keep data for each thread. All methods run in the cluster's network.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import queue
+import re
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from socket import gaierror
+from typing import Any
+
+from harness.core.errors import Failed, UsageError
+from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
+from harness.core.steps import only_reads
+from harness.core.transactions import TXN
+from harness.core.values import Value, freeze, thaw
+from harness.target.adapters.custom.client_node import Node, on_loop
+from harness.target.adapters.custom.connections import begin_call, open_connections
+from harness.target.adapters.custom.steps import Pauses, Steps, answered_steps
+
+CLOSE_S = 1.0
+
+_WHOLE = re.compile(r"\s*(-?[0-9]+)(?:\.0*)?\s*")
+"""Matches a whole number as stores and command lines print it, such as ``3`` or ``3.0``."""
+
+METHODS: Mapping[str, tuple[str, ...]] = {
+    "read": ("read", "get"),
+    "write": ("write", "put"),
+    **{
+        name: (name,)
+        for name in (
+            *("cas", "add", "append", "increment", "enqueue", "dequeue", "acquire", "release"),
+            *("generate", "open", "transfer", "snapshot"),
+        )
+    },
+    TXN: ("transaction",),
+}
+"""The possible method names for each function of a :class:`~harness.core.operations.Call`."""
+
+_ON_ONE_KEY = [name for f, names in METHODS.items() if f != TXN for name in names]
+
+MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError, UsageError)
+"""Exceptions that come from a mistake in the user's class, not from the system."""
+
+REFUSABLE = frozenset({"cas", "acquire", "release", "transfer"})
+"""Functions that may return False if the current value does not allow the operation."""
+
+
+def has_operations(kind: type) -> bool:
+    """Whether a class has a method for at least one operation on a single key."""
+    return any(hasattr(kind, name) for name in _ON_ONE_KEY)
+
+
+def has_only_transactions(kind: object) -> bool:
+    """Whether a class is a client because of its method ``transaction`` or ``connect``.
+
+    These names are common, so they do not count in a class that has other operations.
+    """
+    if not isinstance(kind, type) or has_operations(kind):
+        return False
+    return hasattr(kind, "transaction") or hasattr(kind, "connect")
+
+
+def is_sql_client(kind: object) -> bool:
+    """Whether a class only provides DB-API connections, so that the harness brings the SQL."""
+    return has_only_transactions(kind) and not hasattr(kind, "transaction")
+
+
+def functions_of(kind: type) -> frozenset[str]:
+    """The functions for which a client class has a method.
+
+    Raises:
+        UsageError: there are none.
+    """
+    found = frozenset(f for f, names in METHODS.items() if any(hasattr(kind, it) for it in names))
+    if not found:
+        known = ", ".join([*(names[0] for names in METHODS.values()), "connect"])
+        raise UsageError(f"client {kind.__name__} has no operation (it may have: {known})")
+    return found
+
+
+class UserClient:
+    """A client for one node that calls the methods of an object of the user's class.
+
+    Implements :class:`harness.core.protocols.Client`. After a time-out or an unexpected exception
+    the object may still be busy. So it is closed, and the next call gets a new one.
+    """
+
+    def __init__(
+        self,
+        kind: Callable[[Node], Any],
+        node: Node,
+        tokens: dict[Value, Any] | None = None,
+        model: str | None = None,
+        pauses: Pauses | None = None,
+    ) -> None:
+        """``tokens`` maps each lock token in the history to the token that the system returned.
+
+        All clients of a run can share this mapping. ``model`` and ``pauses`` are for transactions.
+        """
+        self._model = model
+        self._pauses = pauses or Pauses()
+        self._kind = kind
+        self._node = node
+        self._tokens = {} if tokens is None else tokens
+        self._instance: Instance | None = None
+        self.answered = False
+        """Whether the system answered the last call, even if it refused it."""
+        self.mistake = ""
+        """A mistake in the user's class, if a call has shown one."""
+
+    async def invoke(self, call: Call, timeout_s: float) -> Completion:
+        """Carries out a call."""
+        self.answered = False
+        reads = only_reads(call)
+        tried = begin_call(self._node)
+        fresh = self._instance is None
+        shared = open_connections() if fresh else set()
+        try:
+            async with asyncio.timeout(timeout_s):
+                if self._instance is None:
+                    self._instance = Instance(self._kind, self._node)
+                    try:
+                        await self._instance.make()
+                    except Exception as error:
+                        # No request was sent yet.
+                        return self._ended(Outcome.FAIL, error)
+                if call.f == "release":
+                    call = replace(call, value=self._tokens.get(call.value, call.value))
+                answer = await self._instance.call(call, self._pauses)
+        except Failed as error:
+            self.answered = True
+            return Completion(Outcome.FAIL, error=str(error), node=self._node.answering)
+        except Exception as error:
+            # A refused connection proves that nothing was sent only if the object is new, it tried
+            # to connect once, and no client had an open connection to the same address. Otherwise
+            # the library may have sent the request before the attempt that failed. Connections that
+            # a library makes in its own threads are not seen here, so they prove nothing.
+            unsent = fresh and len(tried) == 1 and shared.isdisjoint(tried) and _was_refused(error)
+            return self._ended(Outcome.FAIL if reads or unsent else Outcome.INFO, error)
+        return self._answered(call, answer)
+
+    def _ended(self, outcome: Outcome, error: Exception) -> Completion:
+        if self._instance is not None:
+            self._instance.abandon()
+            self._instance = None
+        words = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
+        words = "timed out" if isinstance(error, TimeoutError) else words
+        if isinstance(error, MISTAKES):
+            self.mistake = words
+        return Completion(outcome, error=words, node=self._node.answering)
+
+    def _answered(self, call: Call, answer: Any) -> Completion:
+        self.answered = True
+        name = self._node.answering
+        position = self._instance.position if self._instance is not None else None
+        if call.f == TXN:
+            who = f"client {self._kind.__name__}: transaction"
+            steps = answered_steps(call, answer, self._model, who)
+            return Completion(Outcome.OK, steps, node=name, position=position)
+        if call.f in REFUSABLE and (answer is False or (call.f == "acquire" and answer is None)):
+            return Completion(Outcome.FAIL, error=MISMATCH, node=name)
+        if call.f == "acquire" and answer is True:
+            raise UsageError(
+                f"client {self._kind.__name__}: acquire returned True: return the token of the lock"
+            )
+        if call.f in REFUSABLE - ANSWERED and _is_zero(answer):
+            words = f"{call.f} returned {answer!r}, which may mean a refusal: return True or False"
+            return Completion(Outcome.INFO, error=words, node=name)
+        if call.f not in ANSWERED:
+            if answer is False:
+                return Completion(Outcome.INFO, error=f"{call.f} returned False", node=name)
+            return Completion(Outcome.OK, node=name, position=position)
+        if call.f == "snapshot" and (isinstance(answer, Mapping) or not answer):
+            balances = answer or {}
+            answer = [balances.get(account) for account in thaw(call.value)]  # type: ignore[attr-defined]
+        try:
+            value = plain(answer, call.f)
+        except TypeError as error:
+            raise UsageError(f"client {self._kind.__name__}: {call.f} returned {error}") from None
+        if call.f == "acquire":
+            self._tokens[value] = answer
+        return Completion(Outcome.OK, value, node=name, position=position)
+
+    async def close(self) -> None:
+        """Closes the object. Idempotent."""
+        if self._instance is not None:
+            instance, self._instance = self._instance, None
+            await instance.close()
+
+
+class Instance:
+    """An object of the user's class. If its methods are not coroutines, it has a thread in which
+    they run."""
+
+    def __init__(self, kind: Callable[[Node], Any], node: Node) -> None:
+        self._kind = kind
+        self._node = node
+        self._object: Any = None
+        self._closing: asyncio.Task[None] | None = None
+        self._closed = False
+        self._thread = None if _is_async(kind) else ClientThread(node)
+
+    async def make(self) -> None:
+        """Creates the object of the user's class, unless it exists."""
+
+        def make() -> None:
+            # Set here, so that :meth:`close` finds the object even if the caller stopped waiting
+            # for it.
+            self._object = self._kind(self._node)
+
+        if self._object is None:
+            await self._run(make)
+
+    async def call(self, call: Call, pauses: Pauses) -> Any:
+        """Calls the method that belongs to the function of ``call``."""
+        name = next(it for it in METHODS[call.f] if hasattr(self._object, it))
+        if self.position is not None:
+            self._object.position = None  # remove the previous call's
+        given = [Steps(call, pauses)] if call.f == TXN else arguments(call)
+        return await self.ask(name, *given)
+
+    @property
+    def position(self) -> int | None:
+        """The revision or log index of the value that the last call read or wrote.
+
+        None if the user's object does not report it.
+        """
+        position = getattr(self._object, "position", None)
+        return None if position is None else int(position)
+
+    async def ask(self, name: str, /, *args: object, **kwargs: object) -> Any:
+        """Calls a method by its name."""
+        return await self._run(partial(getattr(self._object, name), *args, **kwargs))
+
+    async def ask_in(self, spare: ClientThread, name: str) -> Any:
+        """Like :meth:`ask`, but uses the thread ``spare`` if the object has none of its own."""
+        return await self._run(getattr(self._object, name), spare)
+
+    async def _run(self, act: Callable[[], Any], spare: ClientThread | None = None) -> Any:
+        thread = self._thread or spare
+        if thread is None:
+            return await on_loop(self._node.loop, lambda: _result_of(act))
+        answer = await thread.run(act)
+        if not inspect.isawaitable(answer):
+            return answer
+        return await on_loop(self._node.loop, lambda: _result_of(lambda: answer))
+
+    async def close(self) -> None:
+        """Waits for the current method, calls the object's ``close``, and ends the thread.
+
+        Does not wait longer than :data:`CLOSE_S`. Idempotent.
+        """
+        if self._closed:
+            return
+        self._closed = True
+
+        def close() -> Any:
+            # An object that was still being created can exist by now.
+            return self._object.close() if hasattr(self._object, "close") else None
+
+        try:
+            with suppress(Exception):
+                async with asyncio.timeout(CLOSE_S):
+                    await self._run(close)
+        finally:
+            if self._thread is not None:
+                self._thread.end()
+
+    def abandon(self) -> None:
+        """Closes the object in the background.
+
+        The object must be closed, because its library may have threads and sessions of its own.
+        """
+        self._closing = asyncio.create_task(self.close())
+
+
+async def _result_of(act: Callable[[], Any]) -> Any:
+    """Calls a function, and awaits its result if necessary."""
+    try:
+        answer = act()
+        return await answer if inspect.isawaitable(answer) else answer
+    except (SystemExit, asyncio.CancelledError) as error:
+        task = asyncio.current_task()
+        if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
+            raise
+        # A client's exception must not end the run.
+        raise RuntimeError(repr(error)) from None
+
+
+class ClientThread:
+    """A thread that runs one function after the other. It is a daemon, so a method that hangs does
+    not keep the program from ending."""
+
+    def __init__(self, node: Node) -> None:
+        """The thread is in the cluster's network, because the node's loop starts it."""
+        name, loop = f"client of {node.name}", node.loop
+        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        thread = threading.Thread(target=self._serve, name=name, daemon=True)
+        if loop is None:
+            thread.start()
+        else:
+            loop.call_soon_threadsafe(thread.start)
+
+    def _serve(self) -> None:
+        while (work := self._work.get()) is not None:
+            work()
+
+    async def run(self, act: Callable[..., Any], *args: object) -> Any:
+        """Runs a function in the thread. Returns its result or raises its exception."""
+        loop, context = asyncio.get_running_loop(), contextvars.copy_context()
+        done: asyncio.Future[Any] = loop.create_future()
+
+        def finish(set_outcome: Callable[[Any], None], outcome: object) -> None:
+            if not done.done():
+                set_outcome(outcome)
+
+        def work() -> None:
+            try:
+                outcome, set_outcome = context.run(act, *args), done.set_result
+            except BaseException as error:
+                # A future cannot have a StopIteration (PEP 479). Exceptions such as
+                # KeyboardInterrupt would end the run.
+                unusable = isinstance(error, StopIteration) or not isinstance(error, Exception)
+                outcome = RuntimeError(repr(error)) if unusable else error
+                set_outcome = done.set_exception
+            with suppress(RuntimeError):  # the event loop is closed, so there is no caller any more
+                loop.call_soon_threadsafe(finish, set_outcome, outcome)
+
+        self._work.put(work)
+        return await done
+
+    def end(self) -> None:
+        """Ends the thread after the current function."""
+        self._work.put(None)
+
+
+def arguments(call: Call) -> tuple[object, ...]:
+    """The arguments for the method of a call. The key is the first."""
+    key, value = thaw(call.key), thaw(call.value)
+    match call.f, value:
+        case (("read" | "dequeue" | "acquire" | "generate"), _):
+            return (key,)
+        case (("cas" | "transfer"), [*parts]):
+            return key, *parts
+        case "open", [*accounts, balance]:
+            return key, accounts, balance
+        case _:
+            return key, value
+
+
+def plain(answer: Any, f: str) -> Value:
+    """Converts the result of function ``f`` to a value for the history.
+
+    Workloads write whole numbers, and many stores return them as text or bytes. So a text that is a
+    whole number becomes a number. Only the results of ``generate`` stay texts, because they are
+    ids.
+
+    Raises:
+        TypeError: JSON cannot represent the result.
+    """
+    match answer:
+        case bytes() | bytearray():
+            return plain(bytes(answer).decode(errors="backslashreplace"), f)
+        case str():
+            number = None if f == "generate" else _WHOLE.fullmatch(answer)
+            return int(number[1]) if number else answer
+        case Sequence() | set() | frozenset():
+            return tuple(plain(item, f) for item in answer)
+        case Mapping():
+            return freeze(dict(answer))
+        case _:
+            return freeze(answer)
+
+
+def _is_zero(answer: Any) -> bool:
+    """Whether an answer is 0 or the text of False.
+
+    Some libraries mean by it that nothing was changed, and others that there was no error.
+    """
+    words = answer.decode(errors="replace") if isinstance(answer, bytes) else answer
+    return (type(words) is int and words == 0) or (
+        isinstance(words, str) and words.lower() in ("0", "false")
+    )
+
+
+def _was_refused(error: BaseException | None) -> bool:
+    """Whether the exception was caused by a refused connection or an unknown host name."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        inner = [it for it in (*error.args, getattr(error, "reason", None)) if it is not error]
+        if any(isinstance(it, ConnectionRefusedError | gaierror) for it in (error, *inner)):
+            return True
+        error = error.__cause__ or error.__context__
+    return False
+
+
+def _is_async(kind: Callable[[Node], Any]) -> bool:
+    tiers = (_ON_ONE_KEY, METHODS[TXN])
+    names = next((it for it in tiers if any(hasattr(kind, name) for name in it)), dir(kind))
+    return any(inspect.iscoroutinefunction(getattr(kind, name, None)) for name in names)

@@ -1,0 +1,205 @@
+"""The client for SQL databases. It chooses the server for each call, and decides the outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from harness.core.cluster import Cluster
+from harness.core.errors import Failed
+from harness.core.isolation import SERIALIZABLE
+from harness.core.operations import CRITICAL, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
+from harness.core.protocols import TargetOptions
+from harness.core.steps import only_reads
+from harness.core.verdict import LINEARIZABLE
+from harness.sql.dialects import COMMIT, ROLLBACK
+from harness.sql.script import REPLICA
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.steps import Pauses
+from harness.target.adapters.sql.calls import Critical, Transaction
+from harness.target.adapters.sql.session import Session, SqlError
+from harness.target.adapters.sql.table import OwnTable
+
+
+@dataclass(slots=True)
+class Database:
+    """What all clients of a run share.
+
+    Attributes:
+        main, replica: make an object whose ``connect`` opens a connection for a node.
+        per_node: whether ``main`` leads to a different server for each node.
+        primary: the node that accepted writes when a client last looked for one.
+    """
+
+    options: TargetOptions
+    own: OwnTable
+    main: Callable[[Node], Any]
+    replica: Callable[[Node], Any] | None = None
+    per_node: bool = True
+    primary: str = ""
+
+    @property
+    def level(self) -> str:
+        """The isolation level that the database is asked for."""
+        return self.options.isolation or SERIALIZABLE
+
+    def level_at(self, session: Session) -> str:
+        """The level of a server's transactions."""
+        return session.dialect.level_at(self.level, standby=session.read_only)
+
+
+class SqlClient:
+    """A client of one node. Implements :class:`harness.core.protocols.Client`.
+
+    If its node only reads, the client sends changes and final reads to the primary. It never sends
+    a transaction twice.
+    """
+
+    def __init__(self, database: Database, cluster: Cluster, node: str, process: int = 0) -> None:
+        self._database = database
+        self._cluster = cluster
+        self._node = node
+        self.become(process)
+        self._sessions: dict[str, Session] = {}
+        """The open connections by node."""
+        self._closing: set[asyncio.Task[None]] = set()
+        self._answering = node
+
+    def become(self, process: int) -> None:
+        """Makes this the client of a process."""
+        self._is_final = process >= FIRST_FINAL
+        self._pauses = Pauses.of(self._database.options, process)
+
+    async def invoke(self, call: Call, timeout_s: float) -> Completion:
+        """Carries out a call in one transaction."""
+        deadline = asyncio.get_running_loop().time() + timeout_s
+        self._answering = self._node
+        try:
+            async with asyncio.timeout_at(deadline):
+                session = await self._session_for(call)
+        except (SqlError, Failed, TimeoutError) as error:
+            return Completion(Outcome.FAIL, error=_words(error), node=self._answering)
+        node, committing = self._name(session), False
+        try:
+            async with asyncio.timeout_at(deadline):
+                await session.begin(self._database.level_at(session))
+                steps = Transaction(session, self._database.own.table, self._pauses)
+                result = await steps.carry_out(call)
+                committing = True
+                await session.execute(COMMIT)
+        except (SqlError, Critical, TimeoutError) as error:
+            aborted = isinstance(error, SqlError) and session.dialect.is_abort(
+                error.code, error.words
+            )
+            is_unknown = committing and not aborted and not only_reads(call)
+            await self._roll_back(session, error, deadline)
+            # A replica behind a load balancer may not have the table yet.
+            missing = () if session.read_only else session.dialect.table_missing
+            is_gone = isinstance(error, SqlError) and error.is_one_of(missing)
+            words = (CRITICAL if is_gone or isinstance(error, Critical) else "") + _words(error)
+            return Completion(Outcome.INFO if is_unknown else Outcome.FAIL, error=words, node=node)
+        except BaseException:
+            self._drop(session)
+            raise
+        if result == MISMATCH:
+            return Completion(Outcome.FAIL, error=MISMATCH, node=node)
+        return Completion(Outcome.OK, result, node=node)
+
+    async def _roll_back(self, session: Session, error: Exception, deadline: float) -> None:
+        """Ends a failed transaction. Keeps the connection if ROLLBACK succeeds by ``deadline``."""
+        # After the answer "read-only", a new connection learns the server's new role.
+        if isinstance(error, SqlError) and error.code not in session.dialect.read_only:
+            with suppress(SqlError, TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    await session.execute(ROLLBACK)
+                return
+        self._drop(session)
+
+    async def _session_for(self, call: Call) -> Session:
+        database = self._database
+        # Old data in a final read would look like lost data.
+        may_lag = only_reads(call) and not self._is_final
+        if may_lag and database.replica is not None:
+            return await self.session(REPLICA)
+        own = await self.session(self._node)
+        may_lag = may_lag and database.options.promise != LINEARIZABLE
+        if not own.read_only or (may_lag and database.level_at(own) == database.level):
+            return own
+        return await self.primary()
+
+    async def primary(self) -> Session:
+        """A connection to a server that accepts writes.
+
+        Raises:
+            Failed: there is none.
+        """
+        known = (it for node, it in self._sessions.items() if node != REPLICA and not it.read_only)
+        if found := next(known, None):
+            return found
+        database, problem = self._database, "the database is read-only"
+        nodes = self._cluster.nodes if database.per_node else [self._node]
+        for node in sorted(nodes, key=lambda it: it != database.primary):
+            if node in self._sessions:  # It may have been promoted since.
+                self._drop(self._sessions[node])
+            try:
+                # A node that hangs must leave time for the others.
+                async with asyncio.timeout(database.options.operation_timeout_s / 3):
+                    found = await self.session(node)
+            except (SqlError, TimeoutError) as error:
+                problem = f"{node}: {_words(error)}"
+                continue
+            if not found.read_only:
+                database.primary = node
+                return found
+        self._answering = self._node
+        raise Failed(f"no node accepts writes ({problem})")
+
+    async def session(self, node: str) -> Session:
+        """The connection to a node or to :data:`REPLICA`. Opens it if necessary.
+
+        Raises:
+            SqlError: it cannot be opened.
+        """
+        if node not in self._sessions:
+            database = self._database
+            kind = database.replica if node == REPLICA and database.replica else database.main
+            name = self._node if node == REPLICA else node
+            made = Session(kind, Node(name, self._cluster, database.level))
+            self._sessions[node] = made
+            try:
+                await made.open(database.options.operation_timeout_s)
+            except BaseException:
+                self._answering = self._name(made)
+                self._drop(made)
+                raise
+        return self._sessions[node]
+
+    def _name(self, session: Session) -> str:
+        """The node that answers in a session. A single node has no peer but the replica."""
+        is_alone = len(self._cluster.nodes) == 1 and session is not self._sessions.get(REPLICA)
+        return self._node if is_alone else session.node.answering
+
+    def _drop(self, session: Session) -> None:
+        self._sessions = {node: it for node, it in self._sessions.items() if it is not session}
+        closing = session.abandon()
+        self._closing.add(closing)
+        closing.add_done_callback(self._closing.discard)
+
+    async def close(self) -> None:
+        """Closes all connections. Idempotent."""
+        for session in [*self._sessions.values()]:
+            self._drop(session)
+        await asyncio.gather(*self._closing)
+
+    async def __aenter__(self) -> SqlClient:
+        return self
+
+    async def __aexit__(self, *_error: object) -> None:
+        await self.close()
+
+
+def _words(error: Exception) -> str:
+    return "timed out" if isinstance(error, TimeoutError) else str(error)

@@ -1,0 +1,115 @@
+"""The drivers that connect to a URL. Each is imported when it is first needed."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from math import ceil
+from pathlib import Path
+from threading import Lock
+from typing import TYPE_CHECKING, Any
+
+from harness.core.errors import UsageError
+from harness.target.adapters.custom.client_node import Address
+
+if TYPE_CHECKING:
+    from harness.target.adapters.sql.url import Url
+
+
+@cache
+def parameters_of(driver: str) -> frozenset[str]:
+    """The names of the parameters that a driver accepts. Empty if it is not installed."""
+    try:
+        if driver == "psycopg":
+            from psycopg.pq import Conninfo
+
+            return frozenset({"autocommit", *(it.keyword.decode() for it in Conninfo.parse(b""))})
+        if driver == "pymysql":
+            return frozenset(inspect.signature(_mysql_connection()).parameters)
+    except ImportError:
+        pass
+    return frozenset()
+
+
+def _sqlite(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
+    import sqlite3
+
+    is_new = not Path(url.database).exists()
+    connection = sqlite3.connect(url.database, timeout=1)
+    if is_new:  # The mode is stored in the file, so a file of the user keeps its own.
+        connection.execute("PRAGMA journal_mode = WAL")
+    return connection
+
+
+def _psycopg(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
+    import psycopg
+
+    given = {
+        "host": ",".join(it.host for it in addresses),
+        "port": ",".join(str(it.port) for it in addresses),
+        "connect_timeout": ceil(timeout_s),
+        "user": url.user,
+        "password": url.password,
+        "dbname": url.database,
+    }
+    settings: dict[str, Any] = {**{name: it for name, it in given.items() if it}, **url.settings}
+    try:
+        return psycopg.connect(**settings)
+    except (psycopg.ProgrammingError, TypeError) as error:
+        raise UsageError(f"The URL has a wrong parameter: {str(error).strip()}") from None
+
+
+def _pymysql(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
+    settings: dict[str, Any] = {
+        **(addresses[0]._asdict() if addresses else {}),
+        "user": url.user or None,
+        "password": url.password.encode(),
+        "database": url.database,
+        **dict.fromkeys(("connect_timeout", "read_timeout", "write_timeout"), timeout_s),
+        **{name: _typed(name, it) for name, it in url.settings.items()},
+    }
+    if "ssl" in settings:  # PyMySQL expects the options of TLS here.
+        if (wanted := settings.pop("ssl")) not in (True, False):
+            raise UsageError("The URL has a wrong parameter. Write ssl=true or ssl=false.")
+        settings |= {"ssl": {"check_hostname": False}} if wanted else {"ssl_disabled": True}
+    try:
+        return _mysql_connection()(**settings)
+    except (TypeError, ValueError) as error:
+        raise UsageError(f"The URL has a wrong parameter: {error}") from None
+
+
+def _typed(name: str, text: str) -> object:
+    """Converts a query parameter to the type that PyMySQL expects."""
+    if "passw" in name:
+        return text.encode()
+    return int(text) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
+
+
+@cache
+def _mysql_connection() -> Any:
+    """PyMySQL's connection, with one TLS context for all that use the system's certificates.
+
+    PyMySQL loads these certificates for each connection. With many clients, that takes seconds.
+    """
+    from pymysql.connections import Connection
+
+    contexts: dict[str, object] = {}
+    lock = Lock()
+
+    class SharingConnection(Connection):  # type: ignore[misc]
+        def _create_ssl_ctx(self, options: Mapping[str, object]) -> object:
+            with lock:
+                if repr(options) not in contexts or options.get("ca") or options.get("cert"):
+                    contexts[repr(options)] = super()._create_ssl_ctx(options)
+                return contexts[repr(options)]
+
+    return SharingConnection
+
+
+CONNECT: Mapping[str, Callable[[Url, Sequence[Address], float], Any]] = {
+    "sqlite3": _sqlite,
+    "psycopg": _psycopg,
+    "pymysql": _pymysql,
+}
+"""Opens a DB-API connection with each driver. Raises UsageError if it refuses a parameter."""

@@ -1,0 +1,78 @@
+"""Plays the script of an anomaly on a database, and compares the answers."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import AsyncExitStack, suppress
+
+from harness.core.cluster import Cluster
+from harness.core.errors import Failed, UsageError
+from harness.core.tasks import shielded
+from harness.core.verdict import Played
+from harness.sql.dialects import BEGIN, ROLLBACK
+from harness.sql.script import REPLICA, Line, Script, answer_words
+from harness.target.adapters.readiness import POLL_S
+from harness.target.adapters.sql.client import Database, SqlClient
+from harness.target.adapters.sql.session import Session, SqlError, text
+from harness.target.adapters.sql.table import OwnTable
+
+
+async def play(script: Script, database: Database, cluster: Cluster, deadline: float) -> Played:
+    """Plays a script once, in a table of its own. ``deadline`` is a time of the event loop."""
+    player = _Player(script, database, cluster)
+    try:
+        async with AsyncExitStack() as clients, asyncio.timeout_at(deadline):
+            difference = await player.difference(clients)
+    except (SqlError, Failed, UsageError, TimeoutError) as error:
+        why = "the time was over" if isinstance(error, TimeoutError) else str(error)
+        return Played.impossible(why)
+    finally:
+        await shielded(player.clean_up())
+    result = f"did not repeat: {difference}" if difference else "repeated"
+    return Played(not difference, f"The harness played the script, and the anomaly {result}.")
+
+
+class _Player:
+    def __init__(self, script: Script, database: Database, cluster: Cluster) -> None:
+        self._lines, self._database, self._cluster = script.lines, database, cluster
+        self._own = OwnTable(script.table)
+
+    def _client(self) -> SqlClient:
+        return SqlClient(self._database, self._cluster, self._cluster.nodes[0])
+
+    async def difference(self, clients: AsyncExitStack) -> str:
+        """The first difference between the database and the script. Empty if there is none."""
+        async with self._client() as client:
+            await self._own.create(await client.primary())
+        sessions: dict[str, Session] = {}
+        for name, server in {it.session: it.server for it in self._lines}.items():
+            client = await clients.enter_async_context(self._client())
+            is_known = server in (REPLICA, *self._cluster.nodes)
+            sessions[name] = await (client.session(server) if is_known else client.primary())
+            while not await self._own.is_at(sessions[name]):  # noqa: ASYNC110
+                await asyncio.sleep(POLL_S)
+        for line in self._lines:
+            if found := await self._send(line, sessions[line.session]):
+                return f"session {line.session} {found}"
+        return ""
+
+    async def _send(self, line: Line, session: Session) -> str:
+        if line.action == BEGIN:
+            await session.begin(self._database.level_at(session))
+            return ""
+        action, table = line.action, self._own.table
+        statement = action if isinstance(action, str) else session.dialect.statement(action, table)
+        try:
+            rows = await session.execute(statement)
+        except SqlError as error:
+            await session.execute(ROLLBACK)  # A lost connection proves nothing, and raises here.
+            return f'got the error "{error}"'
+        answer = answer_words([[*map(text, it)] for it in rows])
+        return "" if line.answer in (None, answer) else f"saw {answer} instead of {line.answer}"
+
+    async def clean_up(self) -> None:
+        if self._own.exists:
+            timeout_s = self._database.options.operation_timeout_s
+            with suppress(SqlError, Failed, UsageError, TimeoutError):
+                async with self._client() as client, asyncio.timeout(timeout_s):
+                    await self._own.drop(await client.primary())

@@ -1,0 +1,246 @@
+"""One DB-API connection of any driver, used from the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import re
+import socket
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from functools import cache
+from importlib.metadata import PackageNotFoundError, version
+from itertools import count
+from math import ceil
+from typing import Any
+
+from harness.core.errors import UsageError
+from harness.sql.dialects import (
+    ASK_VERSION,
+    BEGIN,
+    ROLLBACK,
+    SQLITE,
+    Dialect,
+    Statement,
+    dialect_of_version,
+)
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.user_client import CLOSE_S, MISTAKES, ClientThread
+
+Row = Sequence[Any]
+
+_MARKS = {"qmark": "?", "format": "%s", "pyformat": "%s", "numeric": ":{}", "named": ":p{}"}
+"""How each ``paramstyle`` of DB-API writes the parameter with a number."""
+
+
+class SqlError(Exception):
+    """An error of the server or the driver. ``code`` is empty if it has none."""
+
+    def __init__(self, cause: Exception) -> None:
+        self.code, words = _code_and_words(cause)
+        self.words = " ".join(words.split())
+        """The whole message. The exception's text is only its first line."""
+        first = re.sub(" +", " ", (words.strip().splitlines() or [type(cause).__name__])[0])
+        super().__init__(f"{first} ({self.code})" if self.code else first)
+
+    def is_one_of(self, errors: Sequence[str]) -> bool:
+        """Whether this error has one of some codes. Those in lower case are parts of messages."""
+        return any(it in self.words if it.islower() else it == self.code for it in errors)
+
+
+def _code_and_words(error: Exception) -> tuple[str, str]:
+    match error.args:
+        case [{"C": code, "M": words}]:  # pg8000
+            return str(code), str(words)
+        case [int(number), str(words)] if not isinstance(error, OSError):  # PyMySQL, mysqlclient
+            return str(number), words
+    # MySQL's drivers also have a SQLSTATE, but only the number is exact.
+    names = (
+        () if isinstance(error, OSError) else ("errno", "sqlstate", "pgcode", "sqlite_errorname")
+    )
+    return str(next(filter(None, (getattr(error, it, None) for it in names)), "")), str(error)
+
+
+class Session:
+    """A connection, and the thread in which its driver works.
+
+    The driver is in autocommit mode, and the caller sends BEGIN and COMMIT as statements. So the
+    caller knows whether a COMMIT can have been sent.
+
+    Attributes:
+        dialect, read_only: what the server said when the connection was opened.
+        driver: the name and the version of the driver.
+    """
+
+    dialect: Dialect
+    read_only: bool
+    driver: str
+
+    def __init__(self, kind: Callable[[Node], Any], node: Node) -> None:
+        """``kind`` makes an object with the method ``connect``."""
+        self.node = node
+        self._kind = kind
+        self._thread = ClientThread(node)
+        self._opened = ExitStack()
+        self._cursor: Any = None
+        self._socket: socket.socket | None = None
+        self._style = "format"
+        self._local_limits = ""
+
+    async def open(self, timeout_s: float) -> None:
+        """Connects. The server may end a transaction whose client is silent for ``timeout_s``.
+
+        Raises:
+            SqlError: there is no connection.
+            UsageError: the user's class has a mistake, or the database is unknown.
+        """
+        await self._in_thread(self._open, timeout_s)
+
+    async def execute(self, statement: Statement | str) -> list[Row]:
+        """Sends a statement once, and returns its rows.
+
+        Raises:
+            SqlError: it failed.
+        """
+        sent = Statement(statement) if isinstance(statement, str) else statement
+        rows: list[Row] = await self._in_thread(self._execute, *sent)
+        return rows
+
+    async def begin(self, level: str = "") -> None:
+        """Begins a transaction at a level, or else at the server's default.
+
+        Raises:
+            SqlError: it failed.
+        """
+        statements = self.dialect.begin(level) if level else (BEGIN,)
+        for statement in filter(None, (*statements, self._local_limits)):
+            await self.execute(statement)
+
+    def abandon(self) -> asyncio.Task[None]:
+        """Ends the connection in the background, also if the driver still waits for an answer."""
+        with suppress(OSError):
+            if self._socket is not None:
+                self._socket.shutdown(socket.SHUT_RDWR)
+        return asyncio.create_task(self._close())
+
+    async def _close(self) -> None:
+        try:
+            with suppress(Exception):
+                async with asyncio.timeout(CLOSE_S):
+                    await self._thread.run(self._opened.close)
+        finally:
+            self._thread.end()
+
+    async def _in_thread(self, act: Callable[..., Any], *args: object) -> Any:
+        try:
+            return await self._thread.run(act, *args)
+        except UsageError:
+            raise
+        except Exception as error:  # drivers have no common base class for their errors
+            raise SqlError(error) from error
+
+    def _open(self, timeout_s: float) -> None:
+        connection = self._connect()
+        self._opened.callback(connection.close)
+        with suppress(Exception):  # Not all drivers tell their socket.
+            self._socket = self._opened.enter_context(
+                socket.socket(fileno=os.dup(connection.fileno()))
+            )
+        modules = [it.__module__.partition(".")[0] for it in type(connection).__mro__]
+        styles = {it: getattr(sys.modules.get(it), "paramstyle", "") for it in modules}
+        driver = next((it for it in modules if styles[it] in _MARKS), modules[0])
+        self._style = styles[driver] if styles[driver] in _MARKS else self._style
+        self.driver = f"{driver} {_version_of(driver)}".strip()
+        if hasattr(connection, "prepare_threshold"):
+            connection.prepare_threshold = None  # Prepared statements would stay in a pool.
+        connection.commit()  # ``connect`` may have begun a transaction with its own settings
+        is_sqlite = any("sqlite" in it for it in modules)
+        if is_sqlite:
+            connection.isolation_level = None
+        elif callable(getattr(connection, "autocommit", None)):
+            connection.autocommit(True)
+        else:
+            connection.autocommit = True
+        self._cursor = connection.cursor()
+        self.dialect = SQLITE if is_sqlite else self._ask_dialect()
+        for limit in self.dialect.limits:
+            with suppress(Exception):  # If the connection is lost, the next statement fails.
+                self._execute(limit.format(seconds=ceil(timeout_s)))
+        self._local_limits = self._accepted_limits(timeout_s)
+        rows = self._execute(self.dialect.ask_read_only) if self.dialect.ask_read_only else []
+        self.read_only = any(text(it[-1]).lower() not in ("0", "off") for it in rows)
+
+    def _accepted_limits(self, timeout_s: float) -> str:
+        """As many local limits as the server allows this user, joined to save round trips."""
+        limits = [it.format(seconds=ceil(timeout_s)) for it in self.dialect.local_limits]
+        while joined := "; ".join(limits):
+            self._execute(BEGIN)
+            try:
+                self._execute(joined)
+                break
+            except Exception:
+                limits.pop()
+            finally:
+                self._execute(ROLLBACK)
+        return joined
+
+    def _connect(self) -> Any:
+        try:
+            client = self._kind(self.node)
+            if hasattr(client, "close"):
+                self._opened.callback(client.close)
+            made = client.connect()
+        except MISTAKES as error:
+            if isinstance(error, UsageError):
+                raise
+            raise UsageError(f"the client has a mistake: {type(error).__name__}: {error}") from None
+        if hasattr(made, "raw_connection"):  # an engine of SQLAlchemy
+            made = made.raw_connection()
+        if hasattr(made, "dbapi_connection"):  # a connection of its pool
+            made.detach()
+            self._opened.callback(made.close)
+            made = made.dbapi_connection
+        if inspect.iscoroutine(made):
+            made.close()
+        if not hasattr(made, "cursor") or inspect.iscoroutinefunction(made.commit):
+            raise UsageError(
+                f"The client's connect() returned {type(made).__name__}. Return a connection of a "
+                "DB-API driver that does not use asyncio, or define transaction(ops)."
+            )
+        return made
+
+    def _ask_dialect(self) -> Dialect:
+        server = text(self._execute(ASK_VERSION)[0][0])
+        found = dialect_of_version(server)
+        if found is None:
+            raise UsageError(
+                f"The harness has no SQL for the database {server!r}. Write a client class with "
+                "transaction(ops)."
+            )
+        return found
+
+    def _execute(self, statement: str, parameters: Sequence[object] = ()) -> list[Row]:
+        if parameters:
+            numbers = count(1)
+            marked = re.sub(r"\?", lambda _: _MARKS[self._style].format(next(numbers)), statement)
+            named = {f"p{number}": it for number, it in enumerate(parameters, start=1)}
+            self._cursor.execute(marked, named if self._style == "named" else parameters)
+        else:
+            self._cursor.execute(statement)
+        rows = self._cursor.fetchall() if self._cursor.description else ()
+        return [[*it.values()] if isinstance(it, Mapping) else [*it] for it in rows]
+
+
+@cache
+def _version_of(module: str) -> str:
+    """The version of a driver. PyMySQL's ``__version__`` is that of another driver."""
+    with suppress(PackageNotFoundError):
+        return version(module)
+    return str(getattr(sys.modules.get(module), "__version__", ""))
+
+
+def text(value: object) -> str:
+    """A value from the server as text. Drivers return bytes if they do not know the encoding."""
+    return value.decode(errors="replace") if isinstance(value, bytes | bytearray) else str(value)

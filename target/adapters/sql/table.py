@@ -1,0 +1,109 @@
+"""The table of a run. It is never one of the user, and never one that another run still uses.
+
+Each table of the harness has the column :data:`OWNER`, and one extra row. There, this column has a
+random number while a run uses the table, and :data:`FREE` afterwards. Only a free table is
+replaced. If a name is taken, the run uses the next one, such as ``harness_lists_2``.
+"""
+
+from __future__ import annotations
+
+import secrets
+from itertools import count
+
+from harness.sql.dialects import COMMIT, ROLLBACK, Table
+from harness.target.adapters.sql.session import Session, SqlError, text
+
+OWNER = "quorum_harness_owner"
+FREE = 0
+_UNUSED = f"'{1 - 2**63}'"
+"""The key and the value of the extra row. With quotes, it fits columns of numbers and of text."""
+
+
+class OwnTable:
+    """A table that only this object may drop. Its methods raise :class:`SqlError`.
+
+    Attributes:
+        table: has its final name once ``exists`` is true.
+    """
+
+    def __init__(self, wanted: Table) -> None:
+        self.table = wanted
+        self.exists = False
+        self._number = 1 + secrets.randbelow(1 << 62)
+
+    async def create(self, session: Session) -> None:
+        """Creates the table without data. It may be called again after an error."""
+        names = (f"{self.table.name}_{it}" for it in count(2))
+        table = self.table
+        while not (self.exists or await self._created(session, table)):
+            table = table._replace(name=next(names))
+        self.table, self.exists = table, True
+        if not await self.is_at(session):
+            row = f"{_UNUSED}, {_UNUSED}, {self._number}"
+            await session.execute(f"INSERT INTO {table.name} (k, v, {OWNER}) VALUES ({row})")
+
+    async def _created(self, session: Session, table: Table) -> bool:
+        # CREATE alone could hide a table of the user in another schema.
+        is_taken = await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1")
+        if is_taken and not await self._dropped_if_free(session, table):
+            return False
+        try:
+            await session.execute(session.dialect.create(table, f"{OWNER} BIGINT"))
+        except SqlError as error:
+            if error.is_one_of(session.dialect.table_exists):
+                return False
+            raise
+        return True
+
+    async def _dropped_if_free(self, session: Session, table: Table) -> bool:
+        # If several runs try this at once, the UPDATE of only one changes the row.
+        if not await _succeeds(session, _hand_over(table, FREE, self._number)):
+            return False
+        if not await self._owns(session, table):
+            return False
+        if await _succeeds(session, f"DROP TABLE {table.name}"):
+            return True
+        await session.execute(_hand_over(table, self._number, FREE))
+        return False
+
+    async def is_at(self, session: Session) -> bool:
+        """Whether a server has this table, and not one of an earlier run."""
+        return await self._owns(session, self.table)
+
+    async def _owns(self, session: Session, table: Table) -> bool:
+        try:
+            rows = await session.execute(f"SELECT * FROM {table.name} WHERE k = {_UNUSED}")
+        except SqlError as error:
+            if error.is_one_of(session.dialect.table_missing):
+                return False
+            raise
+        return [text(it[-1]) for it in rows] == [str(self._number)]
+
+    async def touch(self, session: Session) -> None:
+        """Sends a write that changes nothing."""
+        await session.execute(_hand_over(self.table, self._number, self._number))
+
+    async def release(self, session: Session) -> None:
+        """Keeps the data, and lets a later run replace the table."""
+        await session.execute(_hand_over(self.table, self._number, FREE))
+
+    async def drop(self, session: Session) -> None:
+        """Removes the table. If that fails, a later run can replace it."""
+        await self.release(session)
+        await self._dropped_if_free(session, self.table)
+
+
+def _hand_over(table: Table, old: int, new: int) -> str:
+    return f"UPDATE {table.name} SET {OWNER} = {new} WHERE k = {_UNUSED} AND {OWNER} = {old}"
+
+
+async def _succeeds(session: Session, statement: str) -> bool:
+    """Tries a statement without a long wait for locks. Raises only if the connection is lost."""
+    await session.begin()
+    try:
+        await session.execute(statement)
+        await session.execute(COMMIT)
+    except SqlError:
+        await session.execute(ROLLBACK)
+        return False
+    return True

@@ -1,0 +1,234 @@
+"""The URL of a SQL database: its parts, its placeholders and its passwords."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from itertools import count
+from typing import Any, NamedTuple
+from urllib.parse import unquote
+
+from harness.core.errors import UsageError
+from harness.sql.dialects import MYSQL, Dialect, dialect_of_url
+from harness.target.adapters.custom.client_node import Address, Node
+from harness.target.adapters.sql.drivers import CONNECT, parameters_of
+
+PASSWORD = "HARNESS_SQL_PASSWORD"
+"""The environment variable that takes the place of a password."""
+
+_SECRET = re.compile(r"[\w.-]*(?:passw(?:or)?d\d?|pwd|pass|secret|token)", re.IGNORECASE)
+"""Matches the name of a parameter whose value is a password."""
+_PATH = re.compile(r"host|ssl\w+|\w+(?:file|socket)")
+"""Matches the name of a parameter whose value may be a path."""
+_HOST = re.compile(
+    r"\{(?P<node>[\w.-]+)(?::(?P<inner>\d+))?\}(?::(?P<outer>\d+))?"
+    r"|(?:\[(?P<ipv6>[^]]+)\]|(?P<name>[^:{}]*))(?::(?P<port>\d+))?"
+)
+_VARIABLE = re.compile(r"\$\{(\w+)\}")
+_OWN, _ALL = ("address", "node"), "nodes"
+
+
+class _Parts(NamedTuple):
+    """The text of a URL after its scheme. ``login`` is None if there is no @ before the hosts."""
+
+    login: str | None
+    hosts: str
+    path: str
+    parameters: list[tuple[str, str]]
+
+    @classmethod
+    def of(cls, url: str) -> _Parts:
+        """People often do not encode a password, so it may have any character.
+
+        The login therefore ends at the last @ that is not in a parameter of the driver.
+
+        Raises:
+            UsageError: the scheme is unknown, or the end of the password is not clear.
+        """
+        driver, text = dialect_of_url(url).driver, url.partition("://")[2]
+        ends = [] if text.startswith("/") else [it.start() for it in re.finditer("@", text)]
+        for end in (-1, *ends):
+            place, _, query = text[end + 1 :].partition("?")
+            hosts, slash, database = place.partition("/")
+            login = None if end < 0 else text[:end]
+            parts = cls(login, hosts, slash + database, _parameters(query, driver))
+            is_place = not _may_have_password(parts) and all(map(_HOST.fullmatch, hosts.split(",")))
+            if is_place and not any(_ends_login(*it, driver) for it in parts.parameters):
+                break
+        # A password among the parameters may be the rest of the login's password, or the reverse.
+        names = re.findall(r"[?&]([\w.-]+)=", login or "")
+        names += [name for name, it in parts.parameters if "@" in it and ":" in (login or "")]
+        if any(_SECRET.fullmatch(it) and not it.startswith("ssl") for it in names):
+            raise UsageError("It is not clear where the URL's password ends. Percent-encode it.")
+        return parts
+
+
+def _parameters(query: str, driver: str) -> list[tuple[str, str]]:
+    """The names and values in a query. A password ends only before a parameter of the driver."""
+    found: list[tuple[str, str]] = []
+    for part in query.split("&") if query else ():
+        name, equals, value = part.partition("=")
+        follows_secret = found and _SECRET.fullmatch(found[-1][0])
+        if follows_secret and not (equals and name in parameters_of(driver)):
+            found[-1] = found[-1][0], f"{found[-1][1]}&{part}"
+        else:
+            found.append((name, value))
+    return found
+
+
+def _may_have_password(parts: _Parts) -> bool:
+    """Whether what looks like hosts and a database may still belong to the login."""
+    login = parts.login or ""
+    is_hidden = _VARIABLE.fullmatch(login.partition(":")[2])
+    has_colon = ":" in login + parts.hosts + parts.path
+    return "@" in parts.hosts or ("@" in parts.path and has_colon and not is_hidden)
+
+
+def _ends_login(name: str, value: str, driver: str) -> bool:
+    """Whether what looks like a parameter is rather the end of a password, and the host."""
+    if "@" not in name + value or _SECRET.fullmatch(name):
+        return False
+    has_host = re.search("@.*:" if _PATH.fullmatch(name) else "@.*[:/]", value, re.DOTALL)
+    return bool(has_host) or name not in parameters_of(driver)
+
+
+def without_password(url: str) -> str:
+    """Moves the passwords of a URL to environment variables, and names these in their place.
+
+    So a password is in no plan, report or command, and child processes can still repeat the run.
+
+    Raises:
+        UsageError: the text is not a URL, so its password cannot be found.
+    """
+    if not url:
+        return url
+    parts = _Parts.of(url)
+    user, colon, password = (parts.login or "").partition(":")
+    login = "" if parts.login is None else f"{user}{colon}{_hidden(password)}@"
+    query = "&".join(
+        f"{name}={_hidden(it) if _SECRET.fullmatch(name) else it}" for name, it in parts.parameters
+    )
+    return f"{url.partition('://')[0]}://{login}{parts.hosts}{parts.path}{query and '?'}{query}"
+
+
+def _hidden(password: str) -> str:
+    if not password or _VARIABLE.fullmatch(password):
+        return password
+    secret = _checked(unquote(password))
+    names = (PASSWORD if it == 1 else f"{PASSWORD}_{it}" for it in count(1))
+    return next(f"${{{it}}}" for it in names if os.environ.setdefault(it, secret) == secret)
+
+
+def _checked(text: str) -> str:
+    """Refuses what drivers cannot send, because their errors would quote it."""
+    if re.search(r"[\0\ud800-\udfff]", text):
+        raise UsageError("The URL has a null byte or is not UTF-8. Write a percent sign as %25.")
+    return text
+
+
+def _expanded(text: str) -> str:
+    """Decodes a part of a URL, and replaces each ``${VARIABLE}`` by its value."""
+    try:
+        return _checked(_VARIABLE.sub(lambda it: os.environ[it[1]], unquote(text)))
+    except KeyError as error:
+        raise UsageError(
+            f"The URL needs the environment variable {error.args[0]}. Set it, for example to the "
+            "database's password."
+        ) from None
+
+
+@dataclass(frozen=True, slots=True)
+class Host:
+    """A host in a URL. If it is a placeholder, ``name`` is ``address``, ``nodes`` or a node."""
+
+    name: str
+    port: int
+    is_placeholder: bool
+
+    def addresses(self, node: Node) -> list[Address]:
+        """Where a client of ``node`` connects. Records in ``node`` which node will answer."""
+        if not self.is_placeholder:
+            node.answering = node.named_by(self.name)
+            return [Address(self.name, self.port)]
+        if self.name == _ALL:
+            return node.seeds(self.port)
+        meant = node if self.name in _OWN else node.peer(self.name)
+        node.answering = meant.name
+        return [meant.address(self.port)]
+
+
+@dataclass(frozen=True, slots=True)
+class Url:
+    """The parts of a URL. ``settings`` are its query parameters, which the driver gets."""
+
+    dialect: Dialect
+    hosts: tuple[Host, ...]
+    database: str
+    user: str = ""
+    password: str = field(default="", repr=False)
+    settings: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    @classmethod
+    def parse(cls, text: str) -> Url:
+        """Splits a URL.
+
+        Raises:
+            UsageError: it is not valid, or names an environment variable that is not set.
+        """
+        dialect, parts = dialect_of_url(text), _Parts.of(text)
+        if not dialect.port:
+            slash, file = text.partition("://")[2][:1], _expanded(text.partition(":///")[2])
+            if slash != "/" or file in ("", ":memory:") or "?" in file:
+                raise UsageError("The URL of SQLite must name only a file: sqlite:///test.db")
+            return cls(dialect, (), file)
+        example = f"{dialect.name}://USER:PASSWORD@{{address:{dialect.port}}}/DATABASE"
+        found = [_HOST.fullmatch(it) for it in parts.hosts.split(",")] if parts.hosts else []
+        if not all(found):
+            raise UsageError(f"The URL has no valid host. Write {example}.")
+        hosts = tuple(
+            Host(
+                it["node"] or it["ipv6"] or unquote(it["name"]),
+                int(it["inner"] or it["outer"] or it["port"] or dialect.port),
+                is_placeholder=bool(it["node"]),
+            )
+            for it in found
+            if it
+        )
+        user, _, password = (parts.login or "").partition(":")
+        database, user, password = map(_expanded, (parts.path[1:], user, password))
+        several = len(hosts) > 1 or any(it.name == _ALL for it in hosts)
+        if dialect.driver == MYSQL.driver and (several or not database):
+            raise UsageError(f"The URL must name one host and a database. Write {example}.")
+        settings = {name: _expanded(it) for name, it in parts.parameters if it}
+        return cls(dialect, hosts, database, user, password, settings)
+
+    @property
+    def depends_on_node(self) -> bool:
+        """Whether the clients of different nodes connect to different servers."""
+        return any(it.is_placeholder and it.name in (*_OWN, _ALL) for it in self.hosts)
+
+    def connect(self, node: Node, timeout_s: float) -> Any:
+        """Opens a DB-API connection for a client of ``node``.
+
+        Raises:
+            UsageError: the driver does not accept the settings.
+        """
+        addresses = [address for it in self.hosts for address in it.addresses(node)]
+        if len(addresses) != 1:
+            node.answering = node.named_by("")
+        return CONNECT[self.dialect.driver](self, addresses, timeout_s)
+
+
+@dataclass(frozen=True, slots=True)
+class UrlClient:
+    """Provides the connections to a URL, as a user's class with ``connect()`` would."""
+
+    url: Url
+    timeout_s: float
+    node: Node
+
+    def connect(self) -> Any:
+        """Opens a DB-API connection."""
+        return self.url.connect(self.node, self.timeout_s)

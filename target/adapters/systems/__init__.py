@@ -1,0 +1,1 @@
+"""The third-party systems that ``--target`` knows."""

@@ -1,0 +1,176 @@
+"""Nacos' configuration service, over its HTTP interface (``/nacos/v1/cs/configs``).
+
+The server is ``rnacos``, a rewrite in Rust with the same interface. To test Nacos itself, use
+``--target nacos --compose examples/nacos/docker-compose.yml``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Mapping
+from http.client import HTTPConnection
+from typing import Any
+from urllib.parse import urlencode
+
+from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.errors import Failed, NodeFailure
+from harness.core.programs import Program
+from harness.core.protocols import ExternalContainers, TargetOptions
+from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.target import CustomTarget
+from harness.target.adapters.readiness import POLL_S, log_tail
+
+RNACOS = Program("bin/rnacos", origin="crate:rnacos@0.8.8")
+NO_LEADER = "unknown the raft leader addr"
+"""The answer of rnacos to a write if the node knows no leader. Then no node carries out the write.
+
+Nacos has a similar answer (``did not find the Leader node``), but it proves nothing. Nacos reads
+the value again after the write, and this read can fail as well.
+"""
+NO_VALUE = "config data not exist"
+"""The answer to a read if the key has no value.
+
+Versions of Nacos without this interface also answer with status 404.
+"""
+
+
+class AnyNode:
+    """A client for one node. The node answers reads from its own memory."""
+
+    def __init__(self, node: Node) -> None:
+        self.http = HTTPConnection(*node.address(8848), timeout=4)
+
+    def read(self, key: str) -> str | None:
+        """The value of a key. None if there is none."""
+        status, text = self._ask("GET", key)
+        if status == 404 and NO_VALUE in text:
+            return None
+        if status != 200:
+            raise Failed(f"{status} {text}")
+        return text
+
+    def write(self, key: str, value: int) -> None:
+        """Writes a key. Returns when the write is acknowledged."""
+        status, text = self._ask("POST", key, content=value)
+        # A request with a status from 400 to 499 was refused before it was carried out.
+        if 400 <= status < 500 or NO_LEADER in text:
+            raise Failed(f"{status} {text}")
+        if (status, text) != (200, "true"):
+            raise OSError(f"{status} {text}")
+
+    def leader(self) -> bool:
+        """Whether this node says that it leads."""
+        status, text = self._fetch("GET", "/nacos/v1/raft/metrics")
+        if status == 200:
+            return bool(json.loads(text)["state"] == "Leader")
+        # This is Nacos itself, not rnacos.
+        status, text = self._fetch("GET", "/nacos/v1/core/cluster/self")
+        if status != 200:
+            raise OSError(f"this version of Nacos lacks the interface v1: {status} {text}")
+        about = json.loads(text)["data"]
+        group = about["extendInfo"]["raftMetaData"]["metaDataMap"]["nacos_config"]
+        return bool(group["leader"].partition(":")[0] == about["ip"])
+
+    def _ask(self, method: str, key: str, **more: object) -> tuple[int, str]:
+        query = urlencode({"dataId": key, "group": "DEFAULT_GROUP", **more})
+        return self._fetch(method, f"/nacos/v1/cs/configs?{query}")
+
+    def _fetch(self, method: str, path: str) -> tuple[int, str]:
+        self.http.request(method, path)
+        answer = self.http.getresponse()
+        return answer.status, answer.read().decode()
+
+    def close(self) -> None:
+        """Closes the connection."""
+        self.http.close()
+
+
+class AtLeader(AnyNode):
+    """A client that reads only if the node says that it leads."""
+
+    def read(self, key: str) -> str | None:
+        if not self.leader():
+            raise Failed("not the leader")
+        return super().read(key)
+
+
+class Nacos(CustomTarget):
+    """Nacos' configuration service (rnacos 0.8.8)."""
+
+    name = "nacos"
+    promise = "that acknowledged writes are kept, and can be read at every node"
+    choices: Mapping[str, tuple[str, ...]] = {"reads": ("any", "leader")}
+    programs = (RNACOS,)
+    command = f"sh -c 'while [ ! -e begin ]; do sleep 0.05; done; exec {RNACOS.path}'"
+
+    def __init__(self, options: TargetOptions) -> None:
+        self.caller = AtLeader if options.choices["reads"] == "leader" else AnyNode
+        super().__init__(options)
+
+    def settings(self) -> Mapping[str, object]:
+        """What the clients ask for, and the server's version."""
+        reads = "at a node that says that it leads" if self.caller is AtLeader else "at any node"
+        server = {"server": RNACOS.origin.partition(":")[2].replace("@", " ")}
+        return {"reads": reads, "retries": "none", **self._of_own_servers(server)}
+
+    def server(self, place: Place) -> ServerSpec:
+        """The command and the settings of a node. The settings are environment variables."""
+        addresses = list(place.addresses.values())
+        mine, first = place.addresses[place.node], addresses[0]
+        settings = {
+            "HTTP_PORT": "8848",
+            "GRPC_PORT": "9848",
+            "HTTP_CONSOLE_PORT": "0",
+            "SDK_HOST": "0.0.0.0",
+            "DATA_DIR": f"{place.home}/data",
+            "RAFT_NODE_ID": str(addresses.index(mine) + 1),
+            "RAFT_NODE_ADDR": f"{mine}:9848",
+            "RAFT_AUTO_INIT": str(mine == first).lower(),
+            "RAFT_JOIN_ADDR": "" if mine == first else f"{first}:9848",
+            "INIT_ADMIN_PASSWORD": "admin",
+        }
+        env = {f"RNACOS_{name}": value for name, value in settings.items() if value}
+        return ServerSpec(super().server(place).argv, env)
+
+    async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
+        """Starts the nodes one after the other, and waits until they serve.
+
+        If two nodes joined at the same time, one of them would never get a vote.
+        """
+        for number, node in enumerate(cluster.nodes, start=1):
+            if isinstance(self, ExternalContainers):
+                break
+            (cluster.home(node) / "begin").touch()
+            try:
+                async with asyncio.timeout(timeout_s):
+                    while await self._members(cluster, node) < number:  # noqa: ASYNC110
+                        await asyncio.sleep(POLL_S)
+            except TimeoutError:
+                words = f"{node} does not join in {timeout_s:g} s{log_tail(cluster, node)}"
+                raise NodeFailure(words) from None
+        await super().await_ready(cluster, timeout_s)
+
+    async def _members(self, cluster: Cluster, node: str) -> int:
+        """The number of members that a node knows.
+
+        0 if there is no leader, or if a member is still joining.
+        """
+
+        def ask() -> Any:
+            client = AnyNode(Node(node, cluster))
+            try:
+                return json.loads(client._fetch("GET", "/nacos/v1/raft/metrics")[1])
+            except (OSError, ValueError):
+                return {}
+            finally:
+                client.close()
+
+        match await asyncio.to_thread(ask):
+            case {
+                "current_leader": int(),
+                "membership_config": {"members": [*members], **more},
+                "state": "Leader" | "Follower",
+            } if not more.get("members_after_consensus"):
+                return len(members)
+        return 0
