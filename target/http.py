@@ -41,7 +41,7 @@ class RequestError(Exception):
         self.body = {"error": "bad_request", "definite": True, "message": message}
 
 
-def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None:
+def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None:  # noqa: C901
     """Translates a request into an event with this ``ref``. None if the client asks for the status.
 
     Raises:

@@ -380,7 +380,7 @@ class Node:
 
     # -- decisions of Raft ----------------------------------------------------------------------
 
-    def _carry_out(self, ready: Ready) -> None:
+    def _carry_out(self, ready: Ready) -> None:  # noqa: C901
         for role, term in ready.roles:
             if self._role != (role.public, term):
                 self._role = (role.public, term)

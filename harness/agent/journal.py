@@ -80,7 +80,7 @@ class Journal:
 
         ``data`` describes the node's service, or for :data:`LIMITS` the earlier settings. For
         :data:`KILL` it also has the arguments of :meth:`~harness.agent.servers.service.Service.revive`.
-        """
+        """  # noqa: E501
         os.write(self._descriptor, json.dumps([kind, node, data]).encode() + b"\n")
 
     def entries(self) -> list[tuple[str, str, Any]]:

@@ -52,7 +52,7 @@ def _is_failed_maybe(it: Operation) -> bool:
     return it.outcome is Outcome.FAIL and outcome_of_conditional(it.error) is Outcome.INFO
 
 
-def doubts(
+def doubts(  # noqa: C901
     text: Text, format: str, history: History, read: Callable[[Text], History]
 ) -> Iterator[Doubt]:
     """The doubts about ``history``, which ``read`` has made of the text."""

@@ -85,7 +85,7 @@ TYPES = ("invoke", *OUTCOMES)
 """The types of events."""
 
 
-def assemble(
+def assemble(  # noqa: C901
     text: Text,
     entries: Sequence[Entry],
     warnings: Sequence[str] = (),

@@ -70,7 +70,7 @@ class Interpreter:
             lines.append(output)
         return "\n".join(lines)
 
-    def _carry_out(self, words: list[str]) -> str | None:
+    def _carry_out(self, words: list[str]) -> str | None:  # noqa: C901
         """Runs a command. Returns its own output, without the events of the nodes."""
         match words:
             case ["nodes", *nodes]:

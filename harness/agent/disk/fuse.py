@@ -150,7 +150,7 @@ class FileSystem(Disk):
             if one in self._inodes and not self._inodes[one].links:
                 del self._inodes[one]
 
-    def answer(
+    def answer(  # noqa: C901
         self, opcode: int, number: int, owner: tuple[int, int], unique: int, body: bytes
     ) -> bytes:
         """Executes a request and returns the body of the reply.

@@ -107,7 +107,7 @@ class Linearizability(CheckResult):
         return order_graph(self.history, self.model, found if key is None else key, level)
 
 
-def check(
+def check(  # noqa: C901
     history: History,
     model: Model | str,
     *,

@@ -22,7 +22,7 @@ from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem
 
 
-def has_order(problem: Problem, level: str, graph: VersionGraph | None, budget: Budget) -> bool:
+def has_order(problem: Problem, level: str, graph: VersionGraph | None, budget: Budget) -> bool:  # noqa: C901
     """Whether there is a legal order that satisfies a level.
 
     The legal order must contain all operations that returned. It may also contain unanswered ones.

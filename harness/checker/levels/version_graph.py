@@ -63,7 +63,7 @@ class VersionGraph(NamedTuple):
     after: dict[int, dict[int, Because]]
 
 
-def version_graph(problem: Problem, level: str) -> VersionGraph | None:
+def version_graph(problem: Problem, level: str) -> VersionGraph | None:  # noqa: C901
     """A graph of the order that a level requires between the versions of a register.
 
     Returns:

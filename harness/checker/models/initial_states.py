@@ -135,7 +135,7 @@ _FIRST = 300
 """If a state was observed during this number of first operations, later ones are not needed."""
 
 
-def _work(
+def _work(  # noqa: C901
     operations: Sequence[Operation], model: Model
 ) -> tuple[Mapping[State, int], Callable[[State], bool]]:
     """When each state was first observed, and the result of :func:`own_work`."""

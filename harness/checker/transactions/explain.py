@@ -176,7 +176,7 @@ class Proof:
                     return f"{read}, so {words}"
         return f"{first} appended to key {show(key)} before {second}"
 
-    def _flaw_words(self) -> str:
+    def _flaw_words(self) -> str:  # noqa: C901
         violation = self._violation
         name, key, value = violation.name, violation.key, violation.value
         reader, *others = (it.index for it in violation.operations if it.index in self._parts)

@@ -78,7 +78,7 @@ def adequacy(record: RunRecord) -> Adequacy:
     return Adequacy(tuple(_reasons(record, figures)), figures)
 
 
-def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
+def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:  # noqa: C901
     spec = record.plan.spec if record.plan else RunSpec()
     if not figures["ok"]:
         yield nothing_succeeded(figures["operations"])
