@@ -7,13 +7,15 @@ at which another one is called, the two are concurrent.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum
+from functools import partial
 from itertools import repeat
 from typing import TypeAlias
 
 from harness.core.record import record
+from harness.core.transactions import TXN
 from harness.core.values import Value, show
 
 
@@ -31,14 +33,119 @@ class Outcome(Enum):
     """
 
 
-CHANGES = frozenset({"write", "put", "cas", "append", "add", "increment"})
-"""Functions that change what a read of the same key returns."""
+@dataclass(frozen=True, slots=True)
+class Function:
+    """What the harness knows about the calls with one name.
 
-READS = frozenset({"read", "get", "snapshot"})
-"""Functions that return what a key contains, and change nothing."""
+    A workload lists its new functions in its attribute ``defines``.
 
-BLIND = frozenset({"write", "put", "append", "add", "increment", "inc", "enqueue", "delete"})
-"""Functions whose answer says nothing about the previous value."""
+    Attributes:
+        argument: whether a call has a value besides its key.
+        result: whether a successful call returns a value.
+        changes: whether a call may change the state. If such a call times out, its outcome is
+            unknown. Other calls are reads, which can be repeated.
+        refusable: whether the state may not allow a call. The client then returns False, and the
+            call fails with :data:`MISMATCH`.
+        session: whether a call depends on the earlier calls of its client, or later ones on it. It
+            stays at the client's node, and the client waits for its end.
+        shows_writes: whether the outcome of a change shows if the system takes writes. A dequeue
+            does not, because a system needs no write to find the queue empty.
+        read_by: a read without an argument that shows the change. On real nodes, another client
+            calls it on the same key just after the change, to find stale reads.
+        numbers: whether texts such as ``"3"`` in the result are recorded as numbers.
+    """
+
+    name: str
+    _: KW_ONLY
+    argument: bool
+    result: bool
+    changes: bool
+    refusable: bool = False
+    session: bool = False
+    shows_writes: bool = True
+    read_by: str = ""
+    numbers: bool = False
+
+    @property
+    def reads(self) -> bool:
+        """Whether a call changes nothing."""
+        return not self.changes
+
+    @property
+    def blind(self) -> bool:
+        """Whether a call is a change that works in every state, and shows nothing about it."""
+        return self.changes and not (self.result or self.refusable or self.session)
+
+
+_read = partial(Function, argument=False, result=True, changes=False, numbers=True)
+_change = partial(Function, argument=True, result=False, changes=True, numbers=True)
+
+BUILT_IN: Mapping[str, Function] = {
+    it.name: it
+    for it in (
+        _read("read"),
+        _read("get"),
+        _change("write", read_by="read"),
+        _change("put", read_by="read"),
+        _change("cas", refusable=True, read_by="read"),
+        _change("add", read_by="read"),
+        _change("append", read_by="read"),
+        _change("increment", read_by="read"),
+        _change("inc"),
+        _change("delete", argument=False),
+        _change("enqueue"),
+        _change("dequeue", argument=False, result=True, shows_writes=False),
+        _change("acquire", result=True, refusable=True, session=True),
+        _change("release", refusable=True, session=True, shows_writes=False),
+        _change("generate", argument=False, result=True, numbers=False),
+        _change("open", session=True),
+        _change("transfer", refusable=True),
+        _read("snapshot", argument=True),
+        _change(TXN, result=True),
+    )
+}
+"""The functions of the built-in workloads and models. :class:`Call` describes their values."""
+
+_table = dict(BUILT_IN)
+
+
+def function(name: str) -> Function:
+    """The function with this name. An unknown one may change anything, and proves nothing."""
+    return _table.get(name) or _change(name, session=True, shows_writes=False)
+
+
+def known_functions() -> Sequence[Function]:
+    """The built-in and the registered functions."""
+    return [*_table.values()]
+
+
+def register(functions: Iterable[Function]) -> None:
+    """Adds the functions of a workload. They replace those of other workloads with their names."""
+    _table.update({it.name: it for it in functions if it.name not in BUILT_IN})
+
+
+def built_in(test: Callable[[Function], object]) -> frozenset[str]:
+    """The names of the built-in functions on single keys that pass a test.
+
+    Code that sees the calls of any workload uses :attr:`Call.function` instead.
+    """
+    return frozenset(name for name, it in BUILT_IN.items() if name != TXN and test(it))
+
+
+CHANGES = built_in(lambda it: it.read_by)
+"""Built-in functions that change what a read of the same key returns."""
+
+READS = built_in(lambda it: it.reads)
+"""Built-in functions that return what a key contains, and change nothing."""
+
+PLAIN_READS = built_in(lambda it: it.reads and not it.argument)
+"""Built-in reads that return the whole value of their key."""
+
+BLIND = built_in(lambda it: it.blind)
+"""Built-in functions whose answer says nothing about the previous value."""
+
+ANSWERED = built_in(lambda it: it.result)
+"""Built-in functions whose result matters more than their argument. Reports show ``read → 3``."""
 
 MISMATCH = "mismatch"
 """The ``error`` of an operation that failed because of the state of the object.
@@ -63,15 +170,11 @@ FIRST_FINAL = 1_000_000
 """The lowest process number of the final reads. Clients of the load have lower numbers."""
 
 
-ANSWERED = frozenset({"read", "get", "dequeue", "acquire", "generate", "snapshot"})
-"""Functions whose result matters more than their argument. Reports show ``read → 3``."""
-
-
 @record
 class Call:
     """One request: the function ``f`` on ``key`` with the argument ``value``.
 
-    These are the usual functions. A model may define more:
+    These are the usual functions. A workload or a model may define more:
 
     ========== ======================= =============================
     f          value                   result when OK
@@ -102,6 +205,11 @@ class Call:
     f: str
     key: Value = None
     value: Value = None
+
+    @property
+    def function(self) -> Function:
+        """What the harness knows about ``f``."""
+        return function(self.f)
 
 
 OR_PEER = " or a peer"
@@ -193,19 +301,15 @@ class Operation:
         A transaction is the list of its steps: ``append 3 7; read 4 → [… 5 6]``.
         """
         call = self.call
-        if call.f == "txn" and call.value and isinstance(call.value, tuple):
+        if call.f == TXN and call.value and isinstance(call.value, tuple):
             answers = self.result if self.outcome is Outcome.OK else None
             steps = answers if answers and isinstance(answers, tuple) else call.value
             return "; ".join(step_words(it, answered=steps is answers) for it in steps)
-        if self.call.f in ANSWERED:
-            return f"{call.f} → {show(self.result)}" if self.outcome is Outcome.OK else call.f
-        match call.value:
-            case None:
-                return call.f
-            case tuple() if call.f == "cas":
-                return " ".join([call.f, *(show(item) for item in call.value)])
-            case _:
-                return f"{call.f} {show(call.value)}"
+        given = () if call.value is None or call.f in ANSWERED else (call.value,)
+        parts = call.value if call.f == "cas" and isinstance(call.value, tuple) else given
+        asked = " ".join([call.f, *map(show, parts)])
+        is_answered = call.function.result and call.f != TXN and self.outcome is Outcome.OK
+        return f"{asked} → {show(self.result)}" if is_answered else asked
 
 
 LAST_ELEMENTS = 4

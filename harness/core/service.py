@@ -9,15 +9,12 @@ from itertools import pairwise
 
 from harness.core.columns import FOREVER
 from harness.core.faults import FaultRecord
-from harness.core.operations import BLIND, CHANGES, MISMATCH, OR_PEER, Call, Operation, Outcome
+from harness.core.operations import MISMATCH, OR_PEER, Call, Operation, Outcome
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.units import SECOND, show_ms
 
 READ, WRITE = "read", "write"
-
-WRITING = CHANGES | BLIND | {"acquire", "generate", "open", "transfer", TXN}
-"""The functions that show whether writes work. Others may fail, or change nothing, by design."""
 
 LEAST_CALLS = 3
 """Fewer calls do not show that a node has stopped serving."""
@@ -31,7 +28,7 @@ PAUSE_NS = 2 * SECOND
 
 def kind_of(call: Call) -> str | None:
     """:data:`READ`, :data:`WRITE`, or None if a failure of the call says nothing about service."""
-    return READ if only_reads(call) else WRITE if call.f in WRITING else None
+    return READ if only_reads(call) else WRITE if call.function.shows_writes else None
 
 
 def called_node(operation: Operation) -> str:
@@ -79,7 +76,7 @@ class Service:
         self.kind = kind
         calls = [it for it in operations if not it.final and kind_of(it.call) == kind]
         # A system that takes no writes can still refuse a compare-and-set because of its value.
-        self._has_plain_writes = any(it.call.f in BLIND for it in calls)
+        self._has_plain_writes = any(it.call.function.blind for it in calls)
         telling = (it for it in calls if it.error != MISMATCH or not self._has_plain_writes)
         self.calls = sorted(telling, key=lambda it: it.start)
 
@@ -89,7 +86,7 @@ class Service:
 
     def is_telling(self, call: Call) -> bool:
         """Whether a call of this kind is served whatever value its key has."""
-        return kind_of(call) == self.kind and (call.f in BLIND or not self._has_plain_writes)
+        return kind_of(call) == self.kind and (call.function.blind or not self._has_plain_writes)
 
     def served(self, calls: Iterable[Operation]) -> list[Operation]:
         """Those of the calls that were served."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import cast
 
-from harness.core.operations import READS, Call
+from harness.core.operations import Call
 from harness.core.transactions import READ, SELECT, TXN, Step
 from harness.core.values import Value
 
@@ -30,7 +30,7 @@ def changed_keys(call: Call) -> list[Value]:
 
 def only_reads(call: Call) -> bool:
     """Whether a call is a read, or a transaction that changes nothing."""
-    return not changed_keys(call) if call.f == TXN else call.f in READS
+    return not changed_keys(call) if call.f == TXN else call.function.reads
 
 
 def read_of(keys: Iterable[Value]) -> Call:
