@@ -15,7 +15,6 @@ from itertools import repeat
 from typing import TypeAlias
 
 from harness.core.record import record
-from harness.core.transactions import TXN
 from harness.core.values import Value, show
 
 
@@ -101,7 +100,7 @@ BUILT_IN: Mapping[str, Function] = {
         _change("open", session=True),
         _change("transfer", refusable=True),
         _read("snapshot", argument=True),
-        _change(TXN, result=True),
+        _change("txn", result=True),
     )
 }
 """The functions of the built-in workloads and models. :class:`Call` describes their values."""
@@ -129,7 +128,7 @@ def built_in(test: Callable[[Function], object]) -> frozenset[str]:
 
     Code that sees the calls of any workload uses :attr:`Call.function` instead.
     """
-    return frozenset(name for name, it in BUILT_IN.items() if name != TXN and test(it))
+    return frozenset(name for name, it in BUILT_IN.items() if name != "txn" and test(it))
 
 
 CHANGES = built_in(lambda it: it.read_by)
@@ -301,14 +300,14 @@ class Operation:
         A transaction is the list of its steps: ``append 3 7; read 4 → [… 5 6]``.
         """
         call = self.call
-        if call.f == TXN and call.value and isinstance(call.value, tuple):
+        if call.f == "txn" and call.value and isinstance(call.value, tuple):
             answers = self.result if self.outcome is Outcome.OK else None
             steps = answers if answers and isinstance(answers, tuple) else call.value
             return "; ".join(step_words(it, answered=steps is answers) for it in steps)
         given = () if call.value is None or call.f in ANSWERED else (call.value,)
         parts = call.value if call.f == "cas" and isinstance(call.value, tuple) else given
         asked = " ".join([call.f, *map(show, parts)])
-        is_answered = call.function.result and call.f != TXN and self.outcome is Outcome.OK
+        is_answered = call.function.result and call.f != "txn" and self.outcome is Outcome.OK
         return f"{asked} → {show(self.result)}" if is_answered else asked
 
 
