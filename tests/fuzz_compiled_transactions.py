@@ -18,8 +18,8 @@ from random import Random
 from unittest.mock import patch
 
 from harness.checker.search.limits import Budget
-from harness.checker.transactions import analysis, compiled
-from harness.checker.transactions.compiled import analyse_compiled
+from harness.checker.transactions import analysis
+from harness.checker.transactions.compiled import Compiled, NeedsPython
 from harness.checker.transactions.levels import MAIN, levels_for
 from harness.checker.transactions.projection import only_acknowledged
 from harness.checker.transactions.replay import replays
@@ -56,6 +56,8 @@ def varied_history(seed):
 def _outcome(analyse):
     try:
         return analyse()
+    except NeedsPython:
+        return None
     except UsageError as error:
         return str(error).partition("the second time")[2]
 
@@ -63,7 +65,9 @@ def _outcome(analyse):
 def compare_analyses(history, promise=STRICT_SERIALIZABLE):
     """The analysis of the core, if it has one. Raises AssertionError if Python differs."""
     levels = levels_for(promise, sessions_only=False)
-    found = _outcome(lambda: analyse_compiled(history, promise, levels, Budget(Limits())))
+    found = _outcome(
+        lambda: analysis.Analyser(Compiled(history, Budget(Limits())), levels).run(promise)
+    )
     if found is None:
         return None
     with patch.object(analysis, "SHORT", len(history)):
@@ -141,13 +145,13 @@ def compare_files(history, seed, path):
     path.write_bytes(random_file(rng, events_of(history, rng)))
 
     def only_columns(read, *rest, **more):
-        return (
-            analyse_compiled(read, *rest, **more) if isinstance(read.operations, Columns) else None
-        )
+        if not isinstance(read.operations, Columns):
+            raise NeedsPython
+        return Compiled(read, *rest, **more)
 
     with (
         patch.object(analysis, "SHORT", 0),
-        patch.object(compiled, "analyse_compiled", only_columns),
+        patch.object(analysis, "Compiled", only_columns),
     ):
         return compare(path)
 

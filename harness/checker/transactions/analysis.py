@@ -7,42 +7,30 @@ order of the writes. It holds if an order of the transactions replays. Otherwise
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache
 
 from harness.checker.search.limits import Budget
-from harness.checker.transactions.cycles import CycleSearch
-from harness.checker.transactions.facts import Edge, Facts, Flaw
-from harness.checker.transactions.graph import Graph
-from harness.checker.transactions.levels import PREDICATE_RW, Level, cycle_name, levels_for
-from harness.checker.transactions.lists import observe_lists
-from harness.checker.transactions.projection import only_acknowledged
-from harness.checker.transactions.registers import observe_registers
-from harness.checker.transactions.replay import replays
-from harness.checker.transactions.steps import checked, model_of, without_reads
-from harness.checker.transactions.visibility import order_with_visibility
-from harness.checker.transactions.write_orders import WriteOrderSearch
+from harness.checker.transactions.back_end import EXAMPLES, BackEnd, Cycle
+from harness.checker.transactions.compiled import Compiled, NeedsPython
+from harness.checker.transactions.facts import Edge, Facts
+from harness.checker.transactions.flaws import FlawKind
+from harness.checker.transactions.interpreted import Interpreted
+from harness.checker.transactions.levels import Level, cycle_name, levels_for
+from harness.checker.transactions.steps import checked, model_of
 from harness.core import findings
 from harness.core.gc_control import gc_disabled
-from harness.core.isolation import (
-    CAUSAL,
-    PREFIX,
-    READ_ATOMIC,
-    READ_COMMITTED,
-    READ_UNCOMMITTED,
-    STRICT_SERIALIZABLE,
-)
-from harness.core.operations import History, Operation, Outcome
+from harness.core.isolation import READ_UNCOMMITTED, STRICT_SERIALIZABLE
+from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
-from harness.core.transactions import LIST_APPEND, RW_REGISTER
+from harness.core.transactions import RW_REGISTER
 from harness.core.values import Value
 from harness.core.verdict import Verdict
 
 SHORT = 500
 """Histories with more transactions are analysed in the compiled core, if it is installed."""
-EXAMPLES = 3
-"""How many violations of each name are kept, for each set of levels that they break."""
 EFFORT = 3_000_000
 """The steps of the search for an order of writes at the promised level. Others get a fifth."""
 
@@ -135,194 +123,112 @@ def analyse(
     budget = Budget(limits or Limits())
     with gc_disabled():
         if len(history) > SHORT:
-            from harness.checker.transactions.compiled import analyse_compiled  # It needs Analysis.
-
-            if compiled := analyse_compiled(history, promise, levels, budget, repeats=repeats):
-                return compiled
+            with suppress(NeedsPython):
+                return Analyser(Compiled(history, budget, repeats=repeats), levels).run(promise)
         transactions = [*checked(history.operations)]
-        found = model_of(transactions, model)
-        repeats = repeats and found == RW_REGISTER
-        return Analyser(
-            transactions, found, levels, budget, history.sessions_only, repeats=repeats
-        ).run(promise)
+        found, facts = model_of(transactions, model), Facts(transactions)
+        if not repeats or found != RW_REGISTER:
+            facts.require_unique_writes()
+        back_end = Interpreted(facts, found, budget, history.sessions_only)
+        return Analyser(back_end, levels, history.sessions_only).run(promise)
 
 
 class Analyser:
-    """Analyses transactions whose form is checked. No level in ``levels`` implies a later one."""
+    """Decides levels by the searches of a back end. No level in ``levels`` implies a later one."""
 
     def __init__(
-        self,
-        transactions: Sequence[Operation],
-        model: str,
-        levels: Mapping[str, Level],
-        budget: Budget,
-        sessions_only: bool,
-        *,
-        repeats: bool = True,
+        self, back_end: BackEnd, levels: Mapping[str, Level], sessions_only: bool = False
     ) -> None:
-        self._model, self._levels, self._budget = model, levels, budget
-        self._sessions_only = sessions_only
-        self._recorded, facts = transactions, Facts(transactions)
-        if not repeats:
-            facts.require_unique_writes()
-        if facts.repeated:
-            # Such a value does not show its writer. So only the replay uses the reads of it.
-            facts = Facts([without_reads(it, facts.repeated) for it in transactions])
-        self._facts = self._observed(facts)
+        self._back_end, self._levels, self._sessions_only = back_end, levels, sessions_only
         self._violations: list[Violation] = []
         self._counts: Counter[tuple[str, frozenset[str]]] = Counter()
-        self._used: set[int] = set()
         self._broken: set[str] = set()
-        self._refuted: dict[str, Sequence[Edge]] = {}
-        """The levels that were found to be violated, each with the edges that it assumes."""
+        self._refuted: dict[str, bool] = {}
+        """The levels that were found to be violated, and whether this assumes a write order."""
         self._counted_all = True
 
     def run(self, promise: str = "") -> Analysis:
         """Tries to prove the levels from the strongest down. Then explains the others."""
-        facts, levels = self._facts, self._levels
-        for flaw in facts.flaws:
-            self._add_flaw(facts, flaw)
+        back_end, levels = self._back_end, self._levels
+        self._add_flaws(False, lambda it: not it.weakest or bool(self._broken_by_flaw(it, False)))
+        verdicts = dict.fromkeys(levels, Verdict.UNKNOWN)
         orders: dict[str, Sequence[int]] = {}
-        held: set[str] = set()
         for name, level in reversed([*levels.items()]):
-            if name not in held and name not in self._broken:
-                proof = self._prove(level, EFFORT if name == promise else EFFORT // 5)
-                if isinstance(proof, tuple):
-                    orders[name] = proof
-                    held.update(it for it in levels if level.implies(levels[it]))
-                elif proof is not None:
-                    self._refuted[name] = proof
+            if verdicts[name] is Verdict.VALID or name in self._broken:
+                continue
+            weak = level.base == READ_UNCOMMITTED and back_end.has_weak_facts
+            if weak and self._add_flaws(True, lambda it: READ_UNCOMMITTED in it.weakest):
+                continue
+            proof, order = back_end.prove(level, EFFORT if name == promise else EFFORT // 5)
+            if proof == "order":
+                orders[name] = order
+                verdicts |= {it: Verdict.VALID for it in levels if level.implies(levels[it])}
+            elif proof != "undecided":
+                self._refuted[name] = proof == "impossible"
         # A cycle explains more than a missed write, so the levels of visibility come last.
-        for name in sorted(levels, key=lambda it: self._of_visibility(levels[it])):
+        for name in sorted(levels, key=lambda it: levels[it].of_visibility(self._sessions_only)):
             if name in self._refuted or name in self._broken:
                 self._explain(name)
-        unknown = (at for at, it in enumerate(facts.transactions) if it.outcome is Outcome.INFO)
-        return Analysis(
-            self._model,
-            {
-                **dict.fromkeys(levels, Verdict.UNKNOWN),
-                **dict.fromkeys(held, Verdict.VALID),
-                **dict.fromkeys(self._broken, Verdict.INVALID),
-            },
-            tuple(self._violations),
-            self._counts,
-            self._counted_all,
-            orders,
-            unordered_keys=len(facts.chains),
-            left_out=sum(not facts.committed[it] for it in unknown),
-            reads_of_writes=sum(writer >= 0 for it in facts.reads.values() for _, writer in it),
-            unambiguous=facts.transactions if facts.repeated else None,
-        )
-
-    def _observed(self, facts: Facts) -> Facts:
-        (observe_lists if self._model == LIST_APPEND else observe_registers)(facts, self._budget)
-        return facts
-
-    @cached_property
-    def _weak_facts(self) -> Facts:
-        """The facts for read uncommitted, where a write that was read may still have aborted."""
-        if self._model != LIST_APPEND or not self._facts.saw_unconfirmed:
-            return self._facts
-        return self._observed(Facts([*only_acknowledged(self._facts.transactions)]))
-
-    def _of_visibility(self, level: Level) -> bool:
-        """The tools that record only sessions define read committed by visibility as well."""
-        return level.base in (READ_ATOMIC, CAUSAL, *[READ_COMMITTED] * self._sessions_only)
-
-    def _graph(self, level: Level) -> Graph:
-        self._budget.check()
-        return Graph(self._weak_facts if level.base == READ_UNCOMMITTED else self._facts, level)
-
-    def _prove(self, level: Level, effort: int) -> tuple[int, ...] | list[Edge] | None:
-        """An order that replays, or the assumed edges of a refutation, or None if undecided."""
-        graph = self._graph(level)
-        facts, order = graph.facts, graph.order()
-        if order is None or any(self._flaw_breaks(it, level) for it in facts.flaws):
-            return []
-        if self._of_visibility(level):
-            if (order := order_with_visibility(graph, order, self._budget)) is None:
-                return []
-        elif level.base not in (READ_UNCOMMITTED, READ_COMMITTED):
-            chains = facts.versions if level.base == PREFIX else facts.chains
-            chains = chains | facts.gaps if PREDICATE_RW in level.kinds else chains
-            order, impossible = WriteOrderSearch(graph, order, chains).run(effort, self._budget)
-            if order is None:
-                return [*impossible] or None
-        places = (it // graph.width for it in order)
-        indexes = tuple(facts.transactions[it].index for it in places if it < len(facts.committed))
-        lists = self._model == LIST_APPEND
-        recorded = self._recorded if facts.repeated else facts.transactions
-        if facts.repeated and self._of_visibility(level) and recorded != facts.transactions:
-            return None  # The replay confirms only read committed.
-        return indexes if replays(recorded, level, indexes, lists=lists) else None
+        verdicts |= dict.fromkeys(self._broken, Verdict.INVALID)
+        found = tuple(self._violations), self._counts, self._counted_all, orders
+        return Analysis(back_end.model, verdicts, *found, *back_end.figures(), back_end.unambiguous)
 
     def _explain(self, name: str) -> None:
         """Counts the cycles of a violated level, and makes sure that it has a violation."""
-        level = self._levels[name]
-        graph = self._graph(level)
-        facts = graph.facts
-        if facts is not self._facts and name not in self._broken:
-            for flaw in (it for it in facts.flaws if self._flaw_breaks(it, level)):
-                self._add_flaw(facts, flaw)
-        cycles = CycleSearch(graph)
-        for cycle in cycles.disjoint(self._used):
-            self._add_cycle(facts, cycle)
-        self._counted_all &= cycles.complete
+        back_end, level = self._back_end, self._levels[name]
+        cycles, complete = back_end.cycles(level)
+        self._counted_all &= complete
+        for cycle in cycles:
+            self._add_cycle(cycle, level)
         if name in self._broken:
             return
-        graph.add(assumed := self._refuted[name])
-        self._counted_all &= not assumed
-        if cycle := CycleSearch(graph).shortest():
-            self._add_cycle(facts, cycle, level if assumed else None)
+        self._counted_all &= not self._refuted[name]
+        if shortest := back_end.shortest(level):
+            self._add_cycle(shortest, level, assumed=self._refuted[name])
         else:  # The level is one of visibility. Only shrinking can tell which transactions matter.
-            broken = self._broken_by(facts, lambda it: it.implies(level))
-            self._add(findings.MISSED_WRITE, broken, range(len(facts.transactions)))
+            broken = self._broken_by(lambda it: it.implies(level), False)
+            self._add(
+                Violation(findings.MISSED_WRITE, broken, back_end.shown(range(len(back_end))))
+            )
 
-    @staticmethod
-    def _flaw_breaks(flaw: Flaw, level: Level) -> bool:
-        return any(level.implies(Level(base)) for base in flaw.breaks)
+    def _add_flaws(self, weak: bool, wanted: Callable[[FlawKind], bool]) -> bool:
+        """Returns whether there are any. ``weak`` selects the facts for read uncommitted."""
+        flaws = self._back_end.flaws(weak, cache(wanted))
+        for kind, places, key, value, further in flaws:
+            broken, shown = self._broken_by_flaw(kind, weak), self._back_end.shown(places)
+            self._add(Violation(kind.finding, broken, shown, (), key, value), further)
+        return bool(flaws)
 
-    def _add_flaw(self, facts: Facts, flaw: Flaw) -> None:
-        always = flaw.name in (findings.GARBAGE_READ, findings.DUPLICATE_ELEMENTS)
-        broken = self._broken_by(None if always else facts, lambda it: self._flaw_breaks(flaw, it))
-        if broken or not flaw.breaks:
-            self._used.update(flaw.transactions[:2] if broken else ())
-            self._add(flaw.name, broken, flaw.transactions, key=flaw.key, value=flaw.value)
-
-    def _add_cycle(self, facts: Facts, cycle: list[Edge], searched: Level | None = None) -> None:
-        """``searched`` is the level for which the cycle's order of writes was assumed."""
-        kinds = [it.kind for it in cycle]
-        broken = self._broken_by(facts, lambda it: it.forbids(kinds))
-        if searched is not None:
-            stronger = self._broken_by(facts, lambda it: it.implies(searched))
+    def _add_cycle(self, cycle: Cycle, level: Level, *, assumed: bool = False) -> None:
+        """``assumed``: whether the cycle needs an order of writes that no read shows."""
+        edges, needed, further = cycle
+        kinds, weak = [it[2] for it in edges], level.base == READ_UNCOMMITTED
+        broken = self._broken_by(lambda it: it.forbids(kinds), weak)
+        if assumed:
+            stronger = self._broken_by(lambda it: it.implies(level), weak)
             broken = stronger | broken.intersection(self._refuted)
-        places = [it.before for it in cycle]
-        places += (it for edge in cycle for it in facts.needed_for(edge))
-        index = {it: facts.transactions[it].index for it in places}
-        edges = tuple(it._replace(before=index[it.before], after=index[it.after]) for it in cycle)
-        self._add(cycle_name(kinds), broken, index, edges)
+        places = dict.fromkeys(it[0] for it in edges)
+        shown = self._back_end.shown([*places, *needed])
+        index = {place: it.index for place, it in zip(places, shown, strict=False)}
+        named = tuple(Edge(index[it[0]], index[it[1]], *it[2:]) for it in edges)
+        self._add(Violation(cycle_name(kinds), broken, shown, named), further)
 
-    def _broken_by(self, facts: Facts | None, breaks: Callable[[Level], bool]) -> frozenset[str]:
+    def _broken_by_flaw(self, kind: FlawKind, weak: bool) -> frozenset[str]:
+        always = kind in (FlawKind.GarbageRead, FlawKind.DuplicateElements)
+        return self._broken_by(kind.breaks, weak or always)
+
+    def _broken_by(self, breaks: Callable[[Level], bool], weak: bool) -> frozenset[str]:
+        """``weak``: whether the violation also follows from the facts for read uncommitted."""
+        weak = weak or not self._back_end.has_weak_facts
         return frozenset(
             name
             for name, level in self._levels.items()
-            if breaks(level)
-            and (level.base != READ_UNCOMMITTED or facts in (None, self._weak_facts))
+            if breaks(level) and (weak or level.base != READ_UNCOMMITTED)
         )
 
-    def _add(
-        self,
-        name: str,
-        broken: frozenset[str],
-        places: Iterable[int],
-        cycle: tuple[Edge, ...] = (),
-        **about: Value,
-    ) -> None:
-        self._broken |= broken
-        self._counts[name, broken] += 1
-        if self._counts[name, broken] <= EXAMPLES:
-            facts = self._facts
-            operations = tuple(
-                facts.transactions[it] for it in dict.fromkeys([*places, *facts.inits])
-            )
-            self._violations.append(Violation(name, broken, operations, cycle, **about))
+    def _add(self, violation: Violation, further: int = 0) -> None:
+        """Counts a violation and ``further`` ones like it, and keeps the first few."""
+        self._broken |= violation.levels
+        if self._counts[violation.name, violation.levels] < EXAMPLES:
+            self._violations.append(violation)
+        self._counts[violation.name, violation.levels] += 1 + further

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from harness.checker.transactions.flaws import Flaw, FlawKind
 from harness.checker.transactions.levels import RW, WW
 from harness.checker.transactions.steps import WRITES, steps_of
 from harness.core.errors import UsageError
-from harness.core.isolation import READ_COMMITTED
 from harness.core.operations import Operation, Outcome
 from harness.core.transactions import DELETE, INIT
 from harness.core.values import Value, show
@@ -29,23 +29,6 @@ class Edge(NamedTuple):
     kind: str
     key: Value = None
     assumed: bool = False
-
-
-class Flaw(NamedTuple):
-    """A violation that needs no cycle.
-
-    Attributes:
-        name: the id of its finding.
-        breaks: the weakest levels that forbid it. Empty for lost data, which is never allowed.
-        transactions: those that show it. The first one has the read that is wrong.
-        value: the element or value that is wrong or missing.
-    """
-
-    name: str
-    breaks: tuple[str, ...]
-    transactions: tuple[int, ...]
-    key: Value
-    value: Value = None
 
 
 class Chain(NamedTuple):
@@ -154,14 +137,7 @@ class Facts:
         if before not in (after, INITIAL):
             self.edges.append(Edge(before, after, kind, key))
 
-    def flaw(
-        self,
-        name: str,
-        key: Value,
-        value: Value,
-        *transactions: int,
-        breaks: tuple[str, ...] = (READ_COMMITTED,),
-    ) -> None:
-        """Adds a flaw. Most flaws violate read committed."""
+    def flaw(self, kind: FlawKind, key: Value, value: Value, *transactions: int) -> None:
+        """Adds a flaw."""
         real = dict.fromkeys(it for it in transactions if it != INITIAL)
-        self.flaws.append(Flaw(name, breaks, tuple(real), key, value))
+        self.flaws.append(Flaw(kind, tuple(real), key, value))

@@ -69,6 +69,13 @@ class Level(NamedTuple):
         """Whether a transaction reads at one point and commits at a later one."""
         return self.base in (SNAPSHOT_ISOLATION, PREFIX)
 
+    def of_visibility(self, sessions_only: bool) -> bool:
+        """Whether the level is defined by what a transaction must see, and not by cycles.
+
+        The tools that record only sessions define read committed in this way as well.
+        """
+        return self.base in (READ_ATOMIC, CAUSAL) or (sessions_only and self.base == READ_COMMITTED)
+
     def implies(self, other: Level) -> bool:
         """Whether each history that satisfies this level also satisfies the other one."""
         return other.base in _IMPLIED[self.base] and other.order <= self.order

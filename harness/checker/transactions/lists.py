@@ -9,19 +9,11 @@ from typing import NamedTuple
 
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.facts import INITIAL, Chain, Facts
+from harness.checker.transactions.flaws import FlawKind
 from harness.checker.transactions.levels import RW, WR, WW
 from harness.checker.transactions.steps import list_of, steps_of
-from harness.core import findings
-from harness.core.isolation import (
-    READ_ATOMIC,
-    READ_UNCOMMITTED,
-    REPEATABLE_READ,
-    SNAPSHOT_ISOLATION,
-)
 from harness.core.transactions import APPEND
 from harness.core.values import Value
-
-_ALL = (READ_UNCOMMITTED,)
 
 
 class _Read(NamedTuple):
@@ -61,13 +53,13 @@ def _reads(facts: Facts, place: int) -> Iterator[tuple[Value, _Read]]:
         foreign = elements[: len(elements) - len(own)]
         later = facts.writes[key].get(place, ())[len(own) :]
         if early := [it for it in later if it in elements]:
-            facts.flaw(findings.FUTURE_READ, key, early[0], place)
+            facts.flaw(FlawKind.FutureRead, key, early[0], place)
         elif foreign + own != elements:
-            facts.flaw(findings.INTERNAL, key, own[-1], place, *_last(facts, key, elements))
+            facts.flaw(FlawKind.Internal, key, own[-1], place, *_last(facts, key, elements))
         else:
             if (first := seen.setdefault(key, foreign)) != foreign:
                 writers = _differing(facts, key, first, foreign)
-                facts.flaw(findings.INTERNAL, key, None, place, *writers, breaks=(READ_ATOMIC,))
+                facts.flaw(FlawKind.NonRepeatableRead, key, None, place, *writers)
             yield key, _Read(place, elements, len(own))
             continue
         yield key, _Read(place, elements, None)
@@ -94,22 +86,19 @@ def _order(facts: Facts, key: Value, reads: Sequence[_Read]) -> tuple[Value, ...
     if others:
         readers = others[0].reader, longest.reader
         writers = _differing(facts, key, others[0].elements, longest.elements)
-        facts.flaw(findings.INCOMPATIBLE_ORDER, key, None, *readers, *writers, breaks=_ALL)
-    reported: set[tuple[str, Value]] = set()
+        facts.flaw(FlawKind.IncompatibleOrder, key, None, *readers, *writers)
+    reported: set[tuple[FlawKind, Value]] = set()
     for read in (longest, *others):
         for name, element, writers in _wrong_elements(facts, key, read.elements):
             if (name, element) not in reported:
                 reported.add((name, element))
-                if name in (findings.G1A, findings.DIRTY_UPDATE):
-                    facts.flaw(name, key, element, read.reader, *writers)
-                else:
-                    facts.flaw(name, key, element, read.reader, *writers, breaks=_ALL)
+                facts.flaw(name, key, element, read.reader, *writers)
     return longest.elements if len(facts.flaws) == flaws else None
 
 
 def _wrong_elements(
     facts: Facts, key: Value, elements: Sequence[Value]
-) -> Iterator[tuple[str, Value, list[int]]]:
+) -> Iterator[tuple[FlawKind, Value, list[int]]]:
     """The name of each flaw in one list, with its element and the writers that it concerns."""
     seen: set[Value] = set()
     counts: dict[int, int] = defaultdict(int)
@@ -117,22 +106,22 @@ def _wrong_elements(
     for element in elements:
         writer = facts.writer.get((key, element))
         if writer is None:
-            yield findings.GARBAGE_READ, element, []
+            yield FlawKind.GarbageRead, element, []
             continue
         facts.saw(writer)
         if element in seen:
-            yield findings.DUPLICATE_ELEMENTS, element, [writer]
+            yield FlawKind.DuplicateElements, element, [writer]
         elif facts.aborted(writer):
             aborted.append((element, writer))
-            yield findings.G1A, element, [writer]
+            yield FlawKind.AbortedRead, element, [writer]
         else:
             if aborted and facts.acknowledged(writer):
-                yield findings.DIRTY_UPDATE, aborted[0][0], [aborted[0][1], writer]
+                yield FlawKind.DirtyUpdate, aborted[0][0], [aborted[0][1], writer]
                 aborted.clear()
             at = counts[writer]
             if at >= 0 and facts.writes[key][writer][at] != element:
                 counts[writer] = -1  # One flaw is enough for this writer.
-                yield findings.OWN_ORDER, element, [writer]
+                yield FlawKind.OwnOrder, element, [writer]
             counts[writer] += counts[writer] >= 0
         seen.add(element)
 
@@ -159,13 +148,12 @@ def _dependencies(facts: Facts, key: Value, order: Sequence[Value], reads: Seque
         facts.reads[reader].append((key, writer))
         facts.depend(writer, reader, WR, key)
         if length and elements[length - 1] != writes[writer][-1]:
-            facts.flaw(findings.G1B, key, elements[length - 1], reader, writer)
+            facts.flaw(FlawKind.IntermediateRead, key, elements[length - 1], reader, writer)
             continue
         for later in writers[length + 1 : length + 2] or unread:
             facts.depend(reader, later, RW, key)
         if not own and reader in writes and updaters.setdefault(length, reader) != reader:
-            breaks = (SNAPSHOT_ISOLATION, REPEATABLE_READ)
-            facts.flaw(findings.LOST_UPDATE, key, None, reader, updaters[length], breaks=breaks)
+            facts.flaw(FlawKind.LostUpdate, key, None, reader, updaters[length])
 
 
 def _losses(facts: Facts, key: Value, reads: Sequence[_Read]) -> None:
@@ -179,4 +167,4 @@ def _losses(facts: Facts, key: Value, reads: Sequence[_Read]) -> None:
         end = facts.transactions[writer].end
         if facts.acknowledged(writer) and (end or 0) < facts.transactions[reader].start:
             for element in (it for it in elements if it not in kept):
-                facts.flaw(findings.LOST_ELEMENT, key, element, reader, writer, breaks=())
+                facts.flaw(FlawKind.LostElement, key, element, reader, writer)

@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.transactions.analysis import Analyser, Violation
+from harness.checker.transactions.facts import Facts
+from harness.checker.transactions.interpreted import Interpreted
 from harness.checker.transactions.levels import MAIN, Level
 from harness.checker.transactions.projection import reduced, written
 from harness.checker.transactions.steps import (
@@ -145,11 +147,8 @@ class Shrinker:
         self._budget.check()
         transactions = [with_steps(it.operation, (less for _, less in it.steps)) for it in parts]
         sessions_only = self._history.sessions_only
-        return (
-            Analyser(transactions, self._model, levels, self._budget, sessions_only)
-            .run()
-            .violations
-        )
+        back_end = Interpreted(Facts(transactions), self._model, self._budget, sessions_only)
+        return Analyser(back_end, levels, sessions_only).run().violations
 
     def _found(self, kept: set[int]) -> Violation | None:
         found = self._violations(self._parts(self._closed(kept)), {"level": self._level})

@@ -10,10 +10,9 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from harness.checker.transactions.facts import INITIAL, Chain, Facts
+from harness.checker.transactions.flaws import FlawKind
 from harness.checker.transactions.levels import PREDICATE_RW, WR
 from harness.checker.transactions.steps import matches
-from harness.core import findings
-from harness.core.isolation import READ_UNCOMMITTED
 from harness.core.values import Value
 
 
@@ -34,19 +33,18 @@ class Predicates:
         for key, value in rows.items():
             if not matches(predicate, value):
                 writer = facts.writer.get((key, value), INITIAL)
-                breaks = (READ_UNCOMMITTED,)
-                facts.flaw(findings.PREDICATE_MISMATCH, key, value, reader, writer, breaks=breaks)
+                facts.flaw(FlawKind.PredicateMismatch, key, value, reader, writer)
         for key in self._keys(predicate):
             if key in rows:
                 continue
             if key in own:
                 if matches(predicate, own[key]):
-                    facts.flaw(findings.INTERNAL, key, own[key], reader)
+                    facts.flaw(FlawKind.Internal, key, own[key], reader)
                 continue
             versions = (it for it in self._versions(key) if it != reader)
             possible = [it for it in versions if not matches(predicate, self._value(key, it))]
             if not possible:
-                facts.flaw(findings.PREDICATE_READ_MISS, key, facts.initial[key], reader)
+                facts.flaw(FlawKind.PredicateReadMiss, key, facts.initial[key], reader)
                 continue
             if len(possible) == 1:
                 facts.saw(possible[0])

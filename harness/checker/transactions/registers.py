@@ -11,16 +11,10 @@ from collections.abc import Mapping, Sequence
 
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.facts import INITIAL, Chain, Facts
+from harness.checker.transactions.flaws import FlawKind
 from harness.checker.transactions.levels import RW, WR, WW
 from harness.checker.transactions.predicates import Predicates
 from harness.checker.transactions.steps import rows_of, steps_of
-from harness.core import findings
-from harness.core.isolation import (
-    READ_ATOMIC,
-    READ_UNCOMMITTED,
-    REPEATABLE_READ,
-    SNAPSHOT_ISOLATION,
-)
 from harness.core.transactions import DELETE, INSERT, READ, SELECT
 from harness.core.values import Value
 
@@ -71,7 +65,7 @@ def _walk(
             if writer is not None:
                 if (before := seen.get(read, writer)) != writer:
                     concerned = place, before, writer
-                    facts.flaw(findings.INTERNAL, read, None, *concerned, breaks=(READ_ATOMIC,))
+                    facts.flaw(FlawKind.NonRepeatableRead, read, None, *concerned)
                 seen[read] = writer
                 facts.reads[place].append((read, writer))
 
@@ -88,17 +82,17 @@ def _version(
             return None  # The read came before the insert, or after the delete.
         writer = INITIAL
     if writer is None:
-        facts.flaw(findings.GARBAGE_READ, key, value, reader, breaks=(READ_UNCOMMITTED,))
+        facts.flaw(FlawKind.GarbageRead, key, value, reader)
         return None
     facts.saw(writer)
     if key in own:
-        facts.flaw(findings.INTERNAL, key, own[key], reader, writer)
+        facts.flaw(FlawKind.Internal, key, own[key], reader, writer)
     elif writer == reader:
-        facts.flaw(findings.FUTURE_READ, key, value, reader)
+        facts.flaw(FlawKind.FutureRead, key, value, reader)
     elif facts.aborted(writer):
-        facts.flaw(findings.G1A, key, value, reader, writer)
+        facts.flaw(FlawKind.AbortedRead, key, value, reader, writer)
     elif writer != INITIAL and facts.writes[key][writer][-1] != value:
-        facts.flaw(findings.G1B, key, value, reader, writer)
+        facts.flaw(FlawKind.IntermediateRead, key, value, reader, writer)
     else:
         return writer
     return None
@@ -132,8 +126,7 @@ def _dependencies(
                 facts.depend(reader, writer, RW, key)
         updaters = [it for it in later if (key, parent) in facts.reads.get(it, ())]
         for writer in updaters[1:]:
-            breaks = (SNAPSHOT_ISOLATION, REPEATABLE_READ)
-            facts.flaw(findings.LOST_UPDATE, key, None, writer, updaters[0], parent, breaks=breaks)
+            facts.flaw(FlawKind.LostUpdate, key, None, writer, updaters[0], parent)
     if len(children[INITIAL]) > 1:
         facts.chains[key] = [_chain(it, children, readers) for it in children[INITIAL]]
     if any(len(it) > 1 for it in children.values()):
@@ -144,7 +137,7 @@ def _dependencies(
     if lost and all(lost) and not facts.repeated:  # Reads of repeated values were left out.
         (version, reader), writer = final[0], lost[0][0]
         value = facts.writes[key][writer][-1]
-        facts.flaw(findings.LOST_WRITE, key, value, reader, writer, version, breaks=())
+        facts.flaw(FlawKind.LostWrite, key, value, reader, writer, version)
 
 
 def _chain(

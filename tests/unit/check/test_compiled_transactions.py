@@ -11,11 +11,11 @@ import pytest
 from benchmarks.transactions.__main__ import main as benchmark
 from benchmarks.transactions.histories import FORMATS, STALE_READ, VARIANTS, WRITE_SKEWS, write
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.transactions.analysis import analyse
-from harness.checker.transactions.compiled import analyse_compiled
+from harness.checker.transactions.analysis import Analyser, analyse
+from harness.checker.transactions.compiled import Compiled
 from harness.checker.transactions.levels import MAIN
 from harness.core import columns
-from harness.core.isolation import CAUSAL, STRICT_SERIALIZABLE
+from harness.core.isolation import CAUSAL
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.histories.compiled_reader import read_plain
@@ -193,7 +193,7 @@ def test_the_time_limit_ends_the_analysis():
     appends = [[("append", 1, it)] for it in range(10_000)]
     history = _serial(appends + [[("r", 1, None)]] * 10_000)
     with pytest.raises(LimitReached):
-        analyse_compiled(history, STRICT_SERIALIZABLE, MAIN, Budget(Limits(time_s=0)))
+        Analyser(Compiled(history, Budget(Limits(time_s=0))), MAIN).run()
 
 
 def test_the_benchmark_notices_a_wrong_verdict(capsys):
