@@ -51,6 +51,7 @@ from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
 from harness.engine.settings import ask_settings
 from harness.engine.starvation import Starvation
+from harness.engine.style import REAL, SIMULATED, Style
 from harness.engine.wrong_ports import await_ready
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
@@ -74,7 +75,7 @@ class PreparedRun:
     """A plan with the runtime, target, workload and nemeses that it names.
 
     It can be run only once, because the workload keeps its state. ``on_load`` is called before the
-    first call and the first fault.
+    first call and the first fault. ``own_style`` replaces the runtime's usual style.
     """
 
     plan: Plan
@@ -83,6 +84,12 @@ class PreparedRun:
     workload: Workload
     nemeses: Mapping[str, Nemesis]
     on_load: Callable[[Load], None] | None = None
+    own_style: Style | None = None
+
+    @property
+    def style(self) -> Style:
+        """How the engine conducts the run."""
+        return self.own_style or (SIMULATED if self.simulated else REAL)
 
     @property
     def simulated(self) -> bool:
@@ -160,7 +167,7 @@ async def conduct(
         asyncio.CancelledError: the run was cancelled. All faults are undone, and the cluster is
             removed.
     """
-    plan, target = run.plan, run.target
+    plan, target, style = run.plan, run.target, run.style
     recording = recording if recording is not None else Recording()
     journal = Journal(*subscribers)
     journal.phase("set-up")
@@ -183,7 +190,7 @@ async def conduct(
         await start(cluster, target, plan.spec.ready_timeout_s, journal.note)
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
-        settings = await ask_settings(target, cluster, simulated=run.simulated)
+        settings = await ask_settings(target, cluster, simulated=not style.real_time)
         if isinstance(target, HoldsResources) and plan.script is None:
             await target.connect_clients(cluster, plan.clients)
         injector = Injector(cluster, target, run.nemeses, journal)
@@ -191,9 +198,9 @@ async def conduct(
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, journal), name="sampler")]
-        exits = Exits(injector, exact=run.simulated)
+        exits = Exits(injector, exact=style.exact)
         processes, starvation = None, Starvation()
-        if not run.simulated:
+        if style.real_time:
             observers.append(asyncio.create_task(starvation.watch(journal), name="starvation"))
         if isinstance(cluster.processes, ReportsExits):
             cluster.processes.on_exit(exits.add)
@@ -209,18 +216,17 @@ async def conduct(
             journal.phase("recovery")
             if processes is not None:
                 await processes.look()
-            if not run.simulated:
-                # This takes seconds after a long load, and agents must get their heartbeats.
-                expected = await asyncio.to_thread(services, journal.operations)
+            if style.checks_service:
+                expected = await style.compute(services, journal.operations)
                 exit_ns = min((it.at_ns for it in exits.found), default=FOREVER)
                 outages = Outages(plan, [*injector.records.values()], starvation, exit_ns)
-                recording.outages = await asyncio.to_thread(outages.result, expected)
+                recording.outages = await style.compute(outages.result, expected)
             limit_s, since_ns = plan.spec.recovery_timeout_s, journal.now()
             recording.liveness = await recover(injector, limit_s, exits.expected())
             # Otherwise a node may still be cut off, and lack data that is not lost.
             if all(record.undone for record in injector.records.values()):
                 await _final_reads(run, cluster, journal)
-                if not run.simulated and recording.liveness.verdict is Verdict.VALID:
+                if style.checks_service and recording.liveness.verdict is Verdict.VALID:
                     again = ServesAgain(injector, run.workload, plan.spec, starvation, since_ns)
                     recording.liveness = await again.result(recording.liveness, expected)
             if processes is not None:
@@ -240,7 +246,7 @@ async def conduct(
 
 
 async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> None:
-    plan, target = run.plan, run.target
+    plan, target, style = run.plan, run.target, run.style
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
         await asyncio.sleep(SETTLED_NS / SECOND)
@@ -254,11 +260,11 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
         journal,
         plan.nodes,
         plan.spec.operation_timeout_s,
-        exact=run.simulated and isinstance(run.workload, Scripted),
-        everywhere=weaker or not run.simulated,
+        exact=style.exact and isinstance(run.workload, Scripted),
+        everywhere=weaker or style.reads_everywhere,
         lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
         agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
-        reuse=not run.simulated,
+        reuse=style.reads_everywhere,
     ).run()
 
 
@@ -343,7 +349,7 @@ async def _load(
     pace: Pacing = Pace(spec.rate, spec.concurrency, spec.burst, spec.time_limit_s)
     if isinstance(workload, Scripted):
         pace = workload
-    by_time = not run.simulated and not isinstance(workload, Scripted)
+    by_time = run.style.probes and not isinstance(workload, Scripted)
     pairs = None
     transacts = TXN in workload.functions
     if by_time and (spec.txn_reads if transacts else "read" in workload.functions):
@@ -368,7 +374,7 @@ async def _load(
                     timeout_s=spec.operation_timeout_s,
                     stride=len(nodes),
                     pairs=pairs,
-                    route=None if run.simulated else Route(node, run.plan.nodes),
+                    route=Route(node, run.plan.nodes) if run.style.routes else None,
                 )
                 # A script already contains the calls that faults asked for.
                 if not isinstance(workload, Scripted):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -15,6 +14,7 @@ from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.engine.conduct import PreparedRun
+from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
@@ -27,10 +27,7 @@ STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}
 
 @pytest.fixture(autouse=True)
 def real(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    async def without_thread(function: Any, *arguments: Any) -> Any:
-        return function(*arguments)
-
-    monkeypatch.setattr(asyncio, "to_thread", without_thread)
+    monkeypatch.setattr(PreparedRun, "style", Style(real_time=False))
     monkeypatch.setattr(PreparedRun, "simulated", False)
     monkeypatch.chdir(tmp_path)
 
