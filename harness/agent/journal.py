@@ -79,8 +79,8 @@ class Journal:
         """Stores how to undo something. Call this before the change, and with None after its end.
 
         ``data`` describes the node's service, or for :data:`LIMITS` the earlier settings. For
-        :data:`KILL` it also has the arguments of :meth:`~harness.agent.servers.service.Service.revive`.
-        """  # noqa: E501
+        :data:`KILL` it also has the arguments of :meth:`.Service.revive`.
+        """
         os.write(self._descriptor, json.dumps([kind, node, data]).encode() + b"\n")
 
     def entries(self) -> list[tuple[str, str, Any]]:

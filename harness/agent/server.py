@@ -27,7 +27,7 @@ from harness.agent.network.probes import Probes
 from harness.agent.network.sockets import ServerSockets
 from harness.agent.servers import limits, processes
 from harness.agent.servers.cgroups import PREFIX
-from harness.agent.tools import Refused, ToolFailed, log
+from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
 Answer = dict[str, Any]
 
@@ -102,6 +102,8 @@ class Agent:
             if inspect.isawaitable(answer):
                 answer = await answer
             reply = {"id": number, "ok": answer or {}}
+        except NotRunning as error:
+            reply = {"id": number, "error": str(error), "code": error.code}
         except (Refused, ToolFailed, processes.SignalFailed) as error:
             reply = {"id": number, "error": str(error)}
         except OSError as error:

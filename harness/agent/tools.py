@@ -27,6 +27,12 @@ class Refused(Exception):
     """The request is not possible now. The message is one line."""
 
 
+class NotRunning(Refused):
+    """The server has no running process."""
+
+    code = "not running"
+
+
 class ToolFailed(Exception):
     """A tool is not installed, or it failed. The message is one line."""
 

@@ -73,6 +73,17 @@ class Requests(Protocol):
         """See :meth:`Agent.request`."""
 
 
+class RequestFailed(EnvironmentFailure):
+    """The agent answered with an error. ``code`` names the cause for programs, if it has a name."""
+
+    def __init__(self, subject: str, reason: str, code: str | None) -> None:
+        super().__init__(subject, reason, code)
+        self.subject, self.reason, self.code = subject, reason, code
+
+    def __str__(self) -> str:
+        return f"{self.subject}: {self.reason}"
+
+
 class Agent:
     """Sends requests to an agent and returns its answers.
 
@@ -162,7 +173,7 @@ class Agent:
         finally:
             self._pending.pop(number, None)
         if "error" in reply:
-            raise EnvironmentFailure(f"{op}: {reply['error']}")
+            raise RequestFailed(op, reply["error"], reply.get("code"))
         return reply["ok"]
 
     async def _read(self) -> None:

@@ -14,7 +14,7 @@ from harness.agent import linux
 from harness.agent.machines import Process, find_processes
 from harness.agent.servers import processes
 from harness.agent.servers.service import Service, descendants
-from harness.agent.tools import Refused
+from harness.agent.tools import NotRunning
 
 INIT = Path("/proc/1")
 _HOLD_POLL_S = 0.01
@@ -65,7 +65,7 @@ class Pod(Service):
         """
         found, host = self._all(), (INIT / "ns/net").stat().st_ino
         if not found:
-            raise Refused(f"{self.name} has no running process")
+            raise NotRunning(f"{self.name} has no running process")
         pids = {it.pid for it in found}
         own = find_processes(
             lambda folder: int(folder.name) in pids and (folder / "ns/net").stat().st_ino != host

@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 from harness.agent import linux
 from harness.agent.machines import Process, find_processes
 from harness.agent.servers import processes
-from harness.agent.tools import ENVIRONMENT, Refused, ToolFailed
+from harness.agent.tools import ENVIRONMENT, NotRunning, Refused, ToolFailed
 
 LOG_BYTES = 8 << 20
 """Only the end of a longer log is fetched."""
@@ -121,7 +121,7 @@ class Service:
         """
         found = self.processes()
         if not found:
-            raise Refused(f"{name} has no running process")
+            raise NotRunning(f"{name} has no running process")
         parents = {it.pid: it.parent for it in find_processes()}
         vital, pid = {1}, os.getpid()
         while pid:

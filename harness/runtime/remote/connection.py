@@ -18,7 +18,7 @@ from harness.agent.guest import SILENCE_S
 from harness.core.errors import EnvironmentFailure
 from harness.core.tasks import shielded
 from harness.runtime.remote.site import Site
-from harness.runtime.transport import ANSWER_S, HARNESS, Agent, SubprocessTransport
+from harness.runtime.transport import ANSWER_S, HARNESS, Agent, RequestFailed, SubprocessTransport
 
 HEARTBEAT_S = 0.5
 CONNECT_S = 60.0
@@ -77,9 +77,10 @@ class Connection:
             raise EnvironmentFailure(f"{self.site.name}: {self.lost or 'the agent was ended'}")
         try:
             return await self._agent.request(op, limit_s, **fields)
+        except RequestFailed as error:
+            raise RequestFailed(self.site.name, self.lost or error.reason, error.code) from None
         except EnvironmentFailure as error:
-            reason = self.lost or str(error).removeprefix(f"{op}: ")
-            raise EnvironmentFailure(f"{self.site.name}: {reason}") from None
+            raise EnvironmentFailure(f"{self.site.name}: {self.lost or error}") from None
 
     async def start(self) -> None:
         """Sends the agent's code, and waits for its first answer."""

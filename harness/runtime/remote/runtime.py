@@ -13,6 +13,7 @@ from itertools import chain, permutations
 from typing import Any, TypeAlias, TypeVar
 
 from harness.agent.guest import PROBE_PORT
+from harness.agent.tools import NotRunning
 from harness.core.cluster import Cluster, ProcessControl, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
@@ -25,6 +26,7 @@ from harness.runtime.remote.logs import Logs
 from harness.runtime.remote.site import Site
 from harness.runtime.remote.tunnel import Tunnel, TunnelNetwork
 from harness.runtime.remote.uploads import Uploads
+from harness.runtime.transport import RequestFailed
 
 T = TypeVar("T")
 Say: TypeAlias = Callable[[str], None]
@@ -187,8 +189,8 @@ class RemoteRuntime(ABC):
             site = connection.site
             try:
                 await agents.adopt(connection, node, site.nodes[node], site.addresses.get(node, ""))
-            except EnvironmentFailure as error:
-                if "has no running process" not in str(error):
+            except RequestFailed as error:
+                if error.code != NotRunning.code:
                     raise
                 await agents.adopt(connection, node, {"kind": "none"}, "")  # it may have rules
             return list((await connection.request("restore", node=node, dry_run=dry_run))["found"])
