@@ -20,6 +20,7 @@ from harness.store import load_run
 from harness.suites.campaign import Share
 from tests import services
 from tests.cli.commands import (
+    attempts,
     command,
     environment,
     harness,
@@ -263,7 +264,8 @@ def test_paths_lead_to_the_files_of_the_commit(tmp_path: Path, monkeypatch) -> N
 def bisect_real_nodes(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
     """Makes runs until one fails, and searches the last five commits."""
     run = ("run", *options, "--nemesis", "partition:leader", "--time-limit", "12")
-    assert any(harness_process(*run, cwd=folder).returncode == 1 for _ in range(10))
+    seeds = attempts(range(1, 11), "the run found no violation")
+    assert any(harness_process(*run, f"--seed={it}", cwd=folder).returncode == 1 for it in seeds)
     arguments = ("bisect", "runs/latest", "--good", "HEAD~4", "--json")
     done = harness_process(*arguments, cwd=folder, timeout_s=3000)
     print(done.stdout, done.stderr)

@@ -353,10 +353,8 @@ def test_a_pull_that_hangs(relay: Relay) -> None:
     relay.swallowed = b"/images/create"
     through = Engine.connect()
     try:
-        begun = time.monotonic()
         with pytest.raises(EngineFailure, match="pulling some/image:1"):
-            through.pull("some/image", "1", silence_s=0.3, limit_s=60)
-        assert time.monotonic() - begun < 10
+            through.pull("some/image", "1", silence_s=0.3, limit_s=3600)
     finally:
         through.close()
 

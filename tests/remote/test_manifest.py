@@ -18,7 +18,7 @@ import pytest
 
 from tests import services
 from tests.cli import commands
-from tests.cli.commands import first_conclusive, until
+from tests.cli.commands import attempts, first_conclusive, until
 from tests.remote.conftest import Lab
 
 pytestmark = [pytest.mark.remote, pytest.mark.usefixtures("kubernetes_lab")]
@@ -201,8 +201,8 @@ def test_a_bug_that_needs_a_partition_is_found(namespace: Namespace) -> None:
     client = "--client", f"{services.HERE}/clients.py:JobQueue", "--workload", "job-queue"
     server = "--server", "python3 job_queue.py {address} {peers:7000} /data --bug"
     options = *server, *IMAGE, "--containers", "db", "--nemesis", "partition:leader,pause,kill"
-    for seed in "123":
-        code, output = namespace.run(*options, "--seed", seed, client=client)
+    for seed in attempts(range(1, 4), "the run found no violation"):
+        code, output = namespace.run(*options, "--seed", str(seed), client=client)
         if code not in (0, 4):
             break
     assert code == 1, output

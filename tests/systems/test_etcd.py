@@ -16,7 +16,7 @@ from harness.core.values import Value
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
 from harness.target.adapters.systems.etcd import EtcdTarget
-from tests.cli.commands import harness, last_json, need
+from tests.cli.commands import attempts, harness, last_json, need
 from tests.conformance.conftest import until
 from tests.packages import need_file
 from tests.systems.runtimes import mainly
@@ -71,14 +71,14 @@ def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
     runtime: str, tmp_path: Path
 ) -> None:
     need_etcd(runtime)
-    for attempt in range(3):
+    for attempt in attempts(range(3), "the run found no violation"):
         done = harness(
             *("run", "--target", "etcd", "--runtime", runtime, "--nemesis", "partition:leader"),
             *("--option", "reads=serializable", "--nodes", "3", "--time-limit", "30"),
             *("--seed", str(attempt), "--json"),
             cwd=tmp_path,
         )
-        if done.returncode == 1:
+        if done.returncode not in (0, 4):
             break
     assert done.returncode == 1, done.stdout + done.stderr
     assert last_json(done)["checkers"]["linearizable"]["verdict"] == "invalid"

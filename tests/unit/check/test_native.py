@@ -8,10 +8,9 @@ from __future__ import annotations
 import ctypes
 import random
 import signal
-import time
 from collections.abc import Sequence
 from dataclasses import replace
-from types import FrameType
+from types import FrameType, SimpleNamespace
 
 import pytest
 
@@ -238,14 +237,18 @@ def hard_history(count: int = 400) -> list[Operation]:
     return [*unanswered, once, *again]
 
 
-def test_the_time_limit() -> None:
+def test_the_time_limit(monkeypatch) -> None:
+    """The search ends at the first reading of the clock that is too late."""
     problem = to_problem(hard_history(), parse_model("cas-register"))
     for method in METHODS:
-        allowed, began = budget(seconds=0.2), time.perf_counter()
+        readings = iter([0.0, 0.1, 0.3])
+        clock = SimpleNamespace(perf_counter=readings.__next__)
+        monkeypatch.setattr("harness.checker.search.limits.time", clock)
+        allowed = budget(seconds=0.2)
         with pytest.raises(LimitReached) as limit:
             native.search(problem, allowed, method)
         assert limit.value.words == "0.2 s of time"
-        assert time.perf_counter() - began < 1.2
+        assert not [*readings]
 
 
 def test_the_memory_limit() -> None:
