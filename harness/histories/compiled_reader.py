@@ -23,15 +23,15 @@ from harness.core.columns import Columns, having, of_file
 from harness.core.errors import FormatError
 from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
-from harness.histories.doubts import may_expire
-from harness.histories.encodings import ESCAPED_ACCENT
+from harness.histories.assemble import FAILED_READS, TIED, calls_again
 from harness.histories.entry import process_of
-from harness.histories.field_names import other_fields, unusual_fields
-from harness.histories.interpret import FAILED_READS, TIED, calls_again
+from harness.histories.guesses.doubts import may_expire
+from harness.histories.guesses.versions import may_have_versions, version_names
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.syntax.encodings import ESCAPED_ACCENT
+from harness.histories.syntax.field_names import other_fields, unusual_fields
 from harness.histories.times import goes_back, unit_of
-from harness.histories.versions import may_have_versions, version_names
 
 if TYPE_CHECKING:
     from quorum_harness_native import Recording

@@ -12,7 +12,7 @@ from harness.core.values import Value
 class Entry:
     """An event as it is in the file, whatever the file's syntax.
 
-    :func:`harness.histories.interpret.assemble` converts entries to operations.
+    :func:`harness.histories.assemble.assemble` converts entries to operations.
 
     Attributes:
         at: the offset in the text where the event begins. Errors name its line and column.

@@ -18,19 +18,19 @@ from harness.core.gc_control import gc_disabled
 from harness.core.native import COMPILED
 from harness.core.operations import History
 from harness.histories.compiled_reader import Syntax, read_own, read_plain
-from harness.histories.csv_history import is_table, read_csv
-from harness.histories.doubts import Doubt, doubts
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
-from harness.histories.encodings import as_utf8, with_composed_letters
-from harness.histories.jepsen_log import LOGGED, OPERATION, read_jepsen_log
-from harness.histories.json_history import read_json
+from harness.histories.guesses.doubts import Doubt, doubts
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.memory_cap import within_memory
-from harness.histories.other_files import describe_binary, describe_text
-from harness.histories.session_texts import read_awdit, read_plume, session_format
 from harness.histories.source import find_history, opened, read_bytes, read_whole
+from harness.histories.syntax.csv_history import is_table, read_csv
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
+from harness.histories.syntax.encodings import as_utf8, with_composed_letters
+from harness.histories.syntax.jepsen_log import LOGGED, OPERATION, read_jepsen_log
+from harness.histories.syntax.json_history import read_json
+from harness.histories.syntax.other_files import describe_binary, describe_text
+from harness.histories.syntax.sessions import read_awdit, read_plume, session_format
 
 _KEYED = {"": None, ":keyed": True, ":plain": False}
 """Suffix of a format name → whether values are ``[key value]``.

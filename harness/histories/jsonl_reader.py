@@ -18,11 +18,11 @@ from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operat
 from harness.core.stored_formats import STORED
 from harness.core.transactions import TXN
 from harness.core.values import freeze
-from harness.histories.interpret import OUTCOMES, process_numbers, says_mismatch, was_refused
+from harness.histories.assemble import OUTCOMES, process_numbers, says_mismatch, was_refused
+from harness.histories.guesses.versions import version_fields
 from harness.histories.jsonl import FORMAT, SCALARS, VERSION, Header, Line
 from harness.histories.pairing import pair
 from harness.histories.times import EventError, ordered
-from harness.histories.versions import version_fields
 
 _UNANSWERED = Line(type="info", process=0, error="no completion recorded")
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)

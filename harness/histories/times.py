@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from operator import gt
 
-from harness.histories.edn import Text
 from harness.histories.entry import Entry
+from harness.histories.syntax.edn import Text
 
 _UNITS = (("seconds", 10**9), ("milliseconds", 10**6), ("microseconds", 10**3), ("nanoseconds", 1))
 """Units of time, with the nanoseconds in each."""

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from harness.core.operations import Complete, Event, Invoke, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 from tests.edn_writer import write
 from tests.pairing import pair
 from tests.property.samples import register_events

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from harness.checker import check
 from harness.core.verdict import Verdict
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 
 
 def clients_of_a_queue(rng: random.Random, length: int) -> str:

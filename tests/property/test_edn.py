@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.errors import FormatError
-from harness.histories import edn
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax import edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 from tests.property.samples import register_events
 from tests.property.test_dialects import DIALECTS, Dialect, write_events
 from tests.property.test_formats_damage import damage

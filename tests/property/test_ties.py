@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.operations import Call, Operation, Outcome
-from harness.histories.ties import with_order_of_clients
+from harness.histories.guesses.ties import with_order_of_clients
 
 STEPS = st.tuples(st.integers(0, 2), st.sampled_from("xy"), st.integers(1, 9), st.integers(0, 15))
 

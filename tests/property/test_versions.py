@@ -19,8 +19,8 @@ from harness.checker.checks.versions import VersionCheck
 from harness.core.operations import History, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import CheckResult, Verdict
-from harness.histories.edn import Text
-from harness.histories.json_history import read_json
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.json_history import read_json
 
 Event = dict[str, Any]
 

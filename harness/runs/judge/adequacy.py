@@ -18,7 +18,7 @@ from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
-from harness.histories.statuses import Status, status_of
+from harness.histories.guesses.statuses import Status, status_of
 from harness.runs.judge import transaction_adequacy
 
 STOPPING = frozenset(

@@ -29,11 +29,11 @@ from harness.core.text_numbers import with_equal_numbers, with_equal_steps, with
 from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
-from harness.histories.doubts import Doubt
 from harness.histories.formats import Recorded
-from harness.histories.function_names import with_known_functions
+from harness.histories.guesses.doubts import Doubt
+from harness.histories.guesses.function_names import with_known_functions
+from harness.histories.guesses.spellings import with_plain_results
 from harness.histories.memory_cap import within_memory
-from harness.histories.spellings import with_plain_results
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
 

@@ -13,8 +13,8 @@ from harness.checker.checks.isolation import IsolationCheck
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 from tests.fuzz_transactions import Tally, describe, differences, random_case, verdicts
 from tests.transaction_oracle import LEVELS, REGISTER_LEVELS, SESSION, Oracle, implied_by
 from tests.transaction_proofs import flaws

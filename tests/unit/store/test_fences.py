@@ -13,7 +13,7 @@ from harness.checker import check
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.verdict import ExitCode, Verdict
-from harness.histories.fences import with_tokens
+from harness.histories.guesses.fences import with_tokens
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 

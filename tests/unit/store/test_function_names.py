@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.function_names import with_known_functions
+from harness.histories.guesses.function_names import with_known_functions
 
 
 def history(*calls: tuple[str, Value, Value]) -> History:

@@ -9,8 +9,8 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 from harness.store import read_history
 from tests.edn_writer import to_edn
 

@@ -7,8 +7,8 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.values import Record
-from harness.histories.edn import Text
-from harness.histories.jepsen_log import read_jepsen_log
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.jepsen_log import read_jepsen_log
 
 OPERATIONS = (
     ("3", ":invoke", ":write", "1"),

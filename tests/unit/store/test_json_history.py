@@ -8,8 +8,8 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History
-from harness.histories.edn import Text
-from harness.histories.json_history import read_json
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.json_history import read_json
 
 
 def read(text: str) -> History:

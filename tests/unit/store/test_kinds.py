@@ -6,8 +6,8 @@ import pytest
 
 from harness.checker import check
 from harness.core.verdict import Verdict
-from harness.histories.edn import Text
-from harness.histories.edn_history import read_edn
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn_history import read_edn
 from tests.unit.store.kinds import KINDS
 
 

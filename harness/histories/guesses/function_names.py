@@ -14,8 +14,8 @@ from functools import lru_cache
 from harness.core.columns import Columns, of_form, samples
 from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.fences import with_tokens
-from harness.histories.interpret import WITHOUT_RESULT, says_mismatch, was_refused
+from harness.histories.assemble import WITHOUT_RESULT, says_mismatch, was_refused
+from harness.histories.guesses.fences import with_tokens
 
 _SYNONYMS = (
     ("write", "put", "set"),

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.transactions import READ, TXN, WRITE
-from harness.histories.edn import Text
-from harness.histories.interpret import process_numbers
+from harness.histories.assemble import process_numbers
+from harness.histories.syntax.edn import Text
 
 _NUMBER = r"\s*(-?[0-9]{1,30})\s*"
 _AWDIT = re.compile(rf"([rw])\s{_NUMBER}\s{_NUMBER}|-+|=+")

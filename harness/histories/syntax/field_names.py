@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Any
 
 from harness.core.values import Value, freeze
-from harness.histories.versions import version_fields, version_names
+from harness.histories.guesses.versions import version_fields, version_names
 
 _UNITS = frozenset(
     [

@@ -19,9 +19,9 @@ from itertools import chain, pairwise
 from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.values import Value
-from harness.histories.edn import Text, read_value
+from harness.histories.assemble import TYPES, assemble
 from harness.histories.entry import Entry
-from harness.histories.interpret import TYPES, assemble
+from harness.histories.syntax.edn import Text, read_value
 
 COLOURS = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
 _TYPE = f"(?:{'|'.join(TYPES)})"

@@ -7,13 +7,13 @@ from typing import TypeAlias
 
 from harness.core.operations import History
 from harness.core.values import Value, show
-from harness.histories.edn import Form, Forms, Text, record
+from harness.histories.assemble import TYPES, assemble
 from harness.histories.entry import Entry
-from harness.histories.field_names import event_fields
-from harness.histories.interpret import TYPES, assemble
+from harness.histories.guesses.transaction_steps import Omissions
+from harness.histories.guesses.versions import version_fields
+from harness.histories.syntax.edn import Form, Forms, Text, record
+from harness.histories.syntax.field_names import event_fields
 from harness.histories.times import with_nanoseconds
-from harness.histories.transaction_steps import Omissions
-from harness.histories.versions import version_fields
 
 _Event: TypeAlias = dict[Value, Value]
 _FIELDS = (":process", ":type", ":f", ":value", ":error")

@@ -17,12 +17,12 @@ from harness.core.columns import having, of_form, samples, unwritten
 from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
 from harness.core.values import Value, show
-from harness.histories.csv_history import column_names, is_joined, uncut
-from harness.histories.edn import Text
-from harness.histories.function_names import usual_name, with_known_functions
-from harness.histories.other_fields import own_reads, with_key
-from harness.histories.statuses import is_error
-from harness.histories.versions import outcome_of_conditional
+from harness.histories.guesses.function_names import usual_name, with_known_functions
+from harness.histories.guesses.other_fields import own_reads, with_key
+from harness.histories.guesses.statuses import is_error
+from harness.histories.guesses.versions import outcome_of_conditional
+from harness.histories.syntax.csv_history import column_names, is_joined, uncut
+from harness.histories.syntax.edn import Text
 
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
 """Matches the name of a field that says when a value expires."""

@@ -12,13 +12,13 @@ from typing import Any, TypeAlias
 
 from harness.core.operations import History
 from harness.core.values import freeze
-from harness.histories.answers import completions
-from harness.histories.edn import Text
+from harness.histories.assemble import WITHOUT_ARGUMENT, assemble
 from harness.histories.entry import Entry, process_of
-from harness.histories.field_names import Fields
-from harness.histories.function_names import usual_name
-from harness.histories.interpret import WITHOUT_ARGUMENT, assemble
-from harness.histories.ties import with_order_of_clients
+from harness.histories.guesses.answers import completions
+from harness.histories.guesses.function_names import usual_name
+from harness.histories.guesses.ties import with_order_of_clients
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.field_names import Fields
 from harness.histories.times import with_nanoseconds
 
 _CODES = {0: "get", 1: "put", 2: "append"}

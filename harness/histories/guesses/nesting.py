@@ -14,8 +14,8 @@ from typing import TypeGuard
 
 from harness.core.values import Record, Value
 from harness.histories.entry import Entry
-from harness.histories.transaction_steps import is_transaction, plain_step
-from harness.histories.versions import value_place, versions_in_map
+from harness.histories.guesses.transaction_steps import is_transaction, plain_step
+from harness.histories.guesses.versions import value_place, versions_in_map
 
 _TAKING = frozenset({"write", "put", "set", "add", "append", "insert", "enqueue", "cas"})
 """Functions that need an argument.

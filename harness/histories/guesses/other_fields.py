@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from harness.core.operations import READS, History, Operation, Outcome, written
 from harness.core.values import Value, show
-from harness.histories.edn import Text
-from harness.histories.field_names import plain_name
-from harness.histories.function_names import usual_name
+from harness.histories.guesses.function_names import usual_name
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.field_names import plain_name
 
 _SCOPES = "bucket table collection namespace field column queue topic"
 """Names of fields that are a part of the key."""

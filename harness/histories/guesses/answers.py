@@ -14,12 +14,12 @@ from typing import Any
 
 from harness.core.operations import MISMATCH
 from harness.core.values import Record, Value, freeze
-from harness.histories.edn import Text
+from harness.histories.assemble import FINDS, WITHOUT_ARGUMENT
 from harness.histories.entry import Entry
-from harness.histories.field_names import Fields
-from harness.histories.function_names import usual_name
-from harness.histories.interpret import FINDS, WITHOUT_ARGUMENT
-from harness.histories.statuses import Status, is_error, is_indefinite, status_of
+from harness.histories.guesses.function_names import usual_name
+from harness.histories.guesses.statuses import Status, is_error, is_indefinite, status_of
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.field_names import Fields
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""

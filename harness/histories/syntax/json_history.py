@@ -16,19 +16,19 @@ from typing import Any, TypeAlias
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.operations import History
 from harness.core.values import freeze
-from harness.histories.answers import completions
-from harness.histories.edn import Text
+from harness.histories.assemble import TIED, TYPES, assemble
 from harness.histories.entry import Entry, process_of
-from harness.histories.field_names import Fields, other_fields, unusual_fields
-from harness.histories.interpret import TIED, TYPES, assemble
-from harness.histories.jepsen_log import read_jepsen_log
+from harness.histories.guesses.answers import completions
+from harness.histories.guesses.other_fields import with_other_fields
+from harness.histories.guesses.transaction_steps import Omissions, is_transaction
+from harness.histories.guesses.versions import version_fields
 from harness.histories.jsonl import SCALARS
-from harness.histories.operation_records import is_operation, read_operations
-from harness.histories.other_fields import with_other_fields
-from harness.histories.porcupine_events import is_porcupine_event, joined
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.field_names import Fields, other_fields, unusual_fields
+from harness.histories.syntax.jepsen_log import read_jepsen_log
+from harness.histories.syntax.operation_records import is_operation, read_operations
+from harness.histories.syntax.porcupine_events import is_porcupine_event, joined
 from harness.histories.times import with_nanoseconds
-from harness.histories.transaction_steps import Omissions, is_transaction
-from harness.histories.versions import version_fields
 
 Object: TypeAlias = Mapping[str, Any]
 

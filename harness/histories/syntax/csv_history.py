@@ -18,9 +18,9 @@ from typing import Any
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.operations import History
 from harness.core.values import freeze, thaw
-from harness.histories.edn import Text
-from harness.histories.field_names import event_fields, operation_fields
-from harness.histories.json_history import read_objects
+from harness.histories.syntax.edn import Text
+from harness.histories.syntax.field_names import event_fields, operation_fields
+from harness.histories.syntax.json_history import read_objects
 
 _SEPARATORS = ",;\t|"
 _TITLE_ROWS = 20

@@ -16,7 +16,7 @@ from typing import Any
 from harness.core.columns import distinct, of_form, samples, unwritten
 from harness.core.operations import History, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
-from harness.histories.statuses import Status, status_of
+from harness.histories.guesses.statuses import Status, status_of
 
 _READS = frozenset({"read", "get", "dequeue"})
 

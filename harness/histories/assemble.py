@@ -25,27 +25,27 @@ from operator import eq, ge, le
 from harness.core.operations import BLIND, FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
 from harness.core.transactions import INIT, TXN
 from harness.core.values import Record, Value, show
-from harness.histories.drains import any_took_several, as_dequeues, without_itemised_drains
-from harness.histories.edn import Text
 from harness.histories.entry import Entry
-from harness.histories.fences import with_tokens
-from harness.histories.nested_values import Nesting, find_nesting, first_unsupported
-from harness.histories.pairing import pair
-from harness.histories.statuses import Status, status_of
-from harness.histories.times import EventError, checked_instants, ordered
-from harness.histories.transaction_steps import (
+from harness.histories.guesses.drains import any_took_several, as_dequeues, without_itemised_drains
+from harness.histories.guesses.fences import with_tokens
+from harness.histories.guesses.nesting import Nesting, find_nesting, first_unsupported
+from harness.histories.guesses.statuses import Status, status_of
+from harness.histories.guesses.transaction_steps import (
     has_only_completions,
     with_calls,
     with_own_processes,
     with_plain_steps,
 )
-from harness.histories.versions import (
+from harness.histories.guesses.versions import (
     Noted,
     cas_as_writes,
     interpret_versions,
     outcome_of_conditional,
     with_indexes_as_versions,
 )
+from harness.histories.pairing import pair
+from harness.histories.syntax.edn import Text
+from harness.histories.times import EventError, checked_instants, ordered
 
 WITHOUT_RESULT = BLIND | {"cas"}
 """Functions that return nothing. The value in their completion is not a result."""

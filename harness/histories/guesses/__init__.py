@@ -1,0 +1,1 @@
+"""What the events of a file probably mean, where the file does not say it."""

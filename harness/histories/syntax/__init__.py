@@ -1,0 +1,1 @@
+"""Converts the text of a file to events, without interpreting them."""
