@@ -1,4 +1,4 @@
-"""The causes by which suites group failed runs (:mod:`harness.suites.grouping`).
+"""The cause of a violation, and the ids by which suites group failed runs.
 
 Suites store the id of a cause, so an id never changes. A violation in the nodes' traces is a cause
 too. Its id is the id of its finding, unless :data:`OF_TRACES` has another one.
@@ -6,7 +6,32 @@ too. Its id is the id of its finding, unless :data:`OF_TRACES` has another one.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from harness.core import findings
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """The likely cause of a violation (docs/causes.md). ``Cause()`` is an unknown one.
+
+    Attributes:
+        id: empty if the evidence fits several causes.
+        node: the node that made the mistake, if it is known.
+        at_ns: when the mistake was made or first seen, in run nanoseconds.
+        evidence: texts for people. They may quote a server's log, so a view must escape them.
+    """
+
+    id: str = ""
+    node: str | None = None
+    at_ns: int | None = None
+    evidence: tuple[str, ...] = ()
+
+    @property
+    def words(self) -> str:
+        """The evidence as one text."""
+        return " ".join(self.evidence)
+
 
 UNREPLICATED = findings.ACKNOWLEDGED_TOO_EARLY
 NOT_ON_DISK = "not on disk"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Self
 
 from harness.core.verdict import ExitCode
 
@@ -14,6 +15,12 @@ class HarnessError(Exception):
     """
 
     exit_code = ExitCode.INTERNAL
+    nodes: tuple[str, ...] = ()
+
+    def at(self, *nodes: str) -> Self:
+        """Notes the nodes that failed, so that the report shows their logs. Returns the error."""
+        self.nodes = nodes
+        return self
 
 
 class UsageError(HarnessError):

@@ -106,6 +106,8 @@ class Anomaly:
         cycle: the dependencies between these transactions, in the order of the cycle. Empty if the
             proof needs no cycle.
         played: whether the database repeated it. None if the harness did not try.
+        nodes: the nodes whose behaviour is the violation. Empty if it concerns no certain nodes.
+        unserved: ``read`` or ``write``, if the violation is that such calls were not served.
     """
 
     kind: str
@@ -122,6 +124,8 @@ class Anomaly:
     transactions: tuple[ShownTransaction, ...] = ()
     cycle: tuple[Dependency, ...] = ()
     played: Played | None = None
+    nodes: tuple[str, ...] = ()
+    unserved: str = ""
 
 
 LINEARIZABLE = "linearizable"
@@ -186,6 +190,7 @@ class CheckResult:
         limit: the limit that ended the check.
         strength: the weaker consistency levels that the history satisfies. Set only if the history
             is not linearizable, or consists of transactions.
+        description: what the check expects of the system.
     """
 
     checker: str
@@ -195,6 +200,7 @@ class CheckResult:
     figures: Mapping[str, Value] = field(default_factory=dict)
     limit: str | None = None
     strength: Strength | None = None
+    description: str = field(default="", kw_only=True)
 
     @property
     def word(self) -> str:

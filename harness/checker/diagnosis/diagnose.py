@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
 from harness.checker.diagnosis.ballots import Ballots
@@ -32,6 +32,7 @@ from harness.checker.explain.circumstances import culprit_of, in_traces, named_b
 from harness.checker.explain.doubts import first_crash
 from harness.checker.invariants.checks import FAST_JSON
 from harness.core import causes, findings
+from harness.core.causes import Cause
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import READS
 from harness.core.run import RunRecord
@@ -61,16 +62,7 @@ EVENTS = (
 Handler = Callable[[int, Node, Fields], None]
 
 
-@dataclass(frozen=True, slots=True)
-class Diagnosis:
-    """The cause of an anomaly: its id, its time in run nanoseconds, and its description."""
-
-    cause: str
-    at_ns: int
-    words: str
-
-
-def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
+def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Finds the first step that broke a rule before an anomaly. None if the traces show none."""
     if record.plan is None or not record.traces:
         return None
@@ -109,7 +101,7 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
             quoted = " ".join(anomaly.steps)
             text = special.death(node, quoted) if crashed else special.start(node, quoted)
             cause = causes.EXITS if special.is_starting(node) else anomaly.kind
-            return Diagnosis(cause, until, text) if text else None
+            return Cause(cause, node.name, until, (text,)) if text else None
         case Period():
             named = re.findall(r"[\w.-]*\w", anomaly.sentence)
             waiting = (
@@ -172,8 +164,9 @@ def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
     return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
 
 
-def _diagnosis(breaches: Sequence[Breach], events: Coincidences) -> Diagnosis:
-    return Diagnosis(breaches[0].cause, breaches[0].t, words(breaches, events.shared))
+def _diagnosis(breaches: Sequence[Breach], events: Coincidences) -> Cause:
+    first = breaches[0]
+    return Cause(first.cause, first.node or None, first.t, (words(breaches, events.shared),))
 
 
 def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:

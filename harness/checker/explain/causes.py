@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING
 
 from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
 from harness.checker.checks.results import listed
@@ -44,9 +43,6 @@ from harness.core.units import show_ms
 from harness.core.values import Value
 from harness.core.verdict import REPEATED, Anomaly, Verdict, gravest
 
-if TYPE_CHECKING:
-    from harness.checker.diagnosis.diagnose import Diagnosis
-
 TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
 """Findings that occur when a request takes effect twice."""
 
@@ -78,9 +74,9 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
         return (weaker,)
     if diagnosis := _diagnosis(record, anomaly):
         exits = _exits(record, anomaly)
-        if diagnosis.cause in (ids.EXITS, findings.SERVER_CRASHED):  # These come from the log.
+        if diagnosis.id in (ids.EXITS, findings.SERVER_CRASHED):  # These come from the log.
             return tuple(filter(None, (diagnosis.words, exits)))
-        return tuple(filter(None, (diagnosis.words, *doubts(record, diagnosis.at_ns), exits)))
+        return tuple(filter(None, (diagnosis.words, *doubts(record, diagnosis.at_ns or 0), exits)))
     single = in_single_steps(record, anomaly)
     found = next((words for rule in _rules(record) if (words := rule(*single))), "")
     inside = _unsaved_vote(record) or _first_in_traces(record, anomaly)
@@ -91,7 +87,7 @@ def causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
     return texts
 
 
-def _diagnosis(record: RunRecord, anomaly: Anomaly) -> Diagnosis | None:
+def _diagnosis(record: RunRecord, anomaly: Anomaly) -> ids.Cause | None:
     if not record.traces:
         return None
     from harness.checker.diagnosis.diagnose import diagnose  # `harness check` starts sooner
@@ -127,7 +123,7 @@ def root_cause(record: RunRecord) -> str:
     if weaker_than_promised(record, anomaly):
         return ""
     if diagnosis := _diagnosis(record, anomaly):
-        return diagnosis.cause
+        return diagnosis.id
     record, anomaly = in_single_steps(record, anomaly)
     source = source_of_read(record, anomaly)
     # An old leader can return anything, so other rules fit its answers only by chance.

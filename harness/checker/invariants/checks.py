@@ -32,6 +32,7 @@ class TraceCheck:
     """
 
     name: str
+    description: str
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The traces are read only once for all invariants."""
@@ -62,22 +63,21 @@ class TraceCheck:
         return CheckResult(self.name, Verdict.VALID, f"{scope}: nothing wrong", figures=figures)
 
 
-INVARIANTS = tuple(TraceCheck(name) for name in InvariantMonitor(()).invariants)
+INVARIANTS = tuple(
+    TraceCheck(name, it.description) for name, it in InvariantMonitor(()).invariants.items()
+)
 """The checks of all invariants."""
 
 
-@dataclass(frozen=True, slots=True)
-class UnplannedTraceCheck:
+class UnplannedTraceCheck(TraceCheck):
     """Checks the traces of a system that did not announce any.
 
     The file may have another format, or only some events. This leaves the run's verdict as it is.
     """
 
-    name: str
-
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. A remark says why the traces could not be read."""
-        result, traces = TraceCheck(self.name).check(evidence, limits), _pass(evidence, limits)
+        result, traces = super().check(evidence, limits), _pass(evidence, limits)
         if result.verdict is not Verdict.UNKNOWN or result.limit:
             return result
         remark = f"The traces were not checked: {traces.problem}." if traces.problem else ""
@@ -92,7 +92,9 @@ def unplanned(planned: Collection[str], evidence: Evidence) -> list[UnplannedTra
     """
     if not evidence.traces or any(it.name in planned for it in INVARIANTS):
         return []
-    return [UnplannedTraceCheck(it.name) for it in INVARIANTS if it.name != "pre-vote"]
+    return [
+        UnplannedTraceCheck(it.name, it.description) for it in INVARIANTS if it.name != "pre-vote"
+    ]
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,6 +39,8 @@ class PreVote(Invariant):
     that no majority has seen are a violation.
     """
 
+    description = "A node starts an election only after a successful pre-vote."
+
     candidacies: int = 0
     _unseen: dict[int, _Election] = field(default_factory=dict)
     """Term → its first election, until a majority has seen the term."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 from harness.checker.checks.results import SHOWN
 from harness.checker.invariants.node import NodeView
@@ -45,6 +46,8 @@ class Invariant:
     Events of two nodes that are less than ``uncertainty_ns`` apart may arrive in the wrong order,
     because their times come from different machines. This must not cause a violation.
     """
+
+    description: ClassVar[str]
 
     nodes: Mapping[str, NodeView] = field(default_factory=dict)
     checked: int = 0

@@ -33,6 +33,8 @@ class LogMatching(Invariant):
     disks. By induction, the logs are then the same back to the first entry or a snapshot.
     """
 
+    description = "If two logs have the same entry at an index, all entries before it are equal."
+
     links: dict[tuple[int, int], Link] = field(default_factory=dict)
     without_sums: bool = False
 
@@ -129,6 +131,8 @@ class LeaderCompleteness(Invariant):
     leader that was cut off has such entries. A lower commit index after a restart is no violation
     either, because the commit index is not durable.
     """
+
+    description = "A committed entry never changes, and every later leader has it."
 
     matching: LogMatching = field(default_factory=LogMatching)
     entries: dict[int, Commitment] = field(default_factory=dict)

@@ -26,6 +26,8 @@ class MajorityCommit(Invariant):
     uncertain, because a fault may have removed the entry just after the acknowledgement.
     """
 
+    description = "A write is on disk at a majority of the nodes before it is acknowledged."
+
     unseen: frozenset[str] = frozenset()
     torn: frozenset[str] = frozenset()
     writes: dict[int, tuple[tuple[object, object], str, int]] = field(default_factory=dict)

@@ -22,6 +22,8 @@ class StateMachineSafety(Invariant):
     again. If they differ, one violation names all of these nodes.
     """
 
+    description = "Nodes that applied the same log entries have the same state."
+
     states: dict[int, tuple[str, str, int]] = field(default_factory=dict)
     finals: dict[str, tuple[int, str, int]] = field(default_factory=dict)
     configs: dict[int, tuple[tuple[int, tuple[str, ...]], str, int]] = field(default_factory=dict)

@@ -21,6 +21,8 @@ class OneLeader(Invariant):
     disk then takes the place of the vote, because it prevents a second vote just as well.
     """
 
+    description = "A term has at most one leader."
+
     unseen: frozenset[str] = frozenset()
     leaders: dict[int, tuple[str, int]] = field(default_factory=dict)
     votes: dict[tuple[int, str], set[str]] = field(default_factory=dict)
@@ -79,6 +81,8 @@ class MonotonicState(Invariant):
     start at the snapshot, so the node applies some entries again. :class:`StateMachineSafety`
     checks that its state is still correct.
     """
+
+    description = "The term, vote, commit index and state of a node never go back."
 
     def booted(self, t: int, node: NodeView, term: int, vote: str | None, runs: list[Run]) -> None:
         """Checks the term and the vote that a server read from its disk when it started.

@@ -8,8 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from harness.checker.diagnosis.diagnose import Diagnosis, diagnose
+from harness.checker.diagnosis.diagnose import diagnose
 from harness.core import findings
+from harness.core.causes import Cause
 from harness.core.machine_clocks import ClockReading, MachineClock
 from harness.core.operations import History
 from harness.core.run import RunRecord
@@ -38,9 +39,7 @@ def run_of(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) 
     )
 
 
-def diagnosed(
-    folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0
-) -> Diagnosis | None:
+def diagnosed(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) -> Cause | None:
     """The cause of a violation that comes after all lines."""
     return diagnose(run_of(folder, lines, error_ns), LOSS)
 

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from harness.checker.diagnosis import diagnose as module
 from harness.checker.diagnosis.diagnose import diagnose
 from harness.checker.explain.causes import causes as reported
 from harness.core import causes, findings
@@ -145,12 +144,11 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
     ids=lambda it: it if isinstance(it, str) else "",
 )
 def test_the_rule_that_a_step_breaks(
-    lines: list[Line], cause: str, word: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    lines: list[Line], cause: str, word: str, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(module, "DAMAGE", ())
     found = diagnosed(tmp_path, [*FORKED, *lines])
     assert found is not None
-    assert (found.cause, word in found.words) == (cause, True), found.words
+    assert (found.id, word in found.words) == (cause, True), found.words
 
 
 def test_a_configuration_that_outlives_its_entry(tmp_path: Path) -> None:
@@ -171,7 +169,7 @@ def test_a_configuration_that_outlives_its_entry(tmp_path: Path) -> None:
     lines = [it for it in lines if it["e"] != "message"]
     found = diagnosed(tmp_path, lines)
     assert found is not None
-    assert found.cause == findings.DIFFERENT_VOTERS_AT_ONE_INDEX and "removed" in found.words
+    assert found.id == findings.DIFFERENT_VOTERS_AT_ONE_INDEX and "removed" in found.words
     assert diagnosed(tmp_path, [*lines, config(40, "n1", 1, *NODES)]) is None
 
 
@@ -212,7 +210,7 @@ def test_the_clock_error_can_explain_a_missing_vote(tmp_path: Path) -> None:
     lines = [*BOOTS, role(100, "n1", "leader", 1), vote(130, "n2", 1, "n1")]
     assert diagnosed(tmp_path, lines, error_ns=20) is None
     found = diagnosed(tmp_path, lines, error_ns=10)
-    assert found is not None and found.cause == findings.LEADER_WITHOUT_A_MAJORITY
+    assert found is not None and found.id == findings.LEADER_WITHOUT_A_MAJORITY
 
 
 EARLY = [*FORKED, FIFTH, commit(5 * SECOND, "n2", 5, 2)]
@@ -277,7 +275,7 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
         findings.SERVER_CRASHED, "n1 crashed.", steps=("IndexError: out of range",), at_ns=51
     )
     found = diagnose(record, crash)
-    assert found is not None and found.cause == findings.SERVER_CRASHED
+    assert found is not None and found.id == findings.SERVER_CRASHED
     assert all(
         it in found.words for it in ("term (log.py)", "entries[index]", "were handle", "prev 7")
     )
@@ -364,4 +362,4 @@ def test_the_step_that_an_old_read_skipped(
     record = replace(run_of(tmp_path, [*FORKED, *lines]), history=History((write, read)))
     found = diagnose(record, Anomaly(findings.STALE_READ, "", (0, 2), 2, key="k", at_ns=70))
     assert found is not None
-    assert (found.cause, word in found.words) == (cause, True), found.words
+    assert (found.id, word in found.words) == (cause, True), found.words

@@ -191,7 +191,7 @@ def test_the_step_that_fails_during_a_stall(
     lines: list[Line], cause: str | None, word: str, tmp_path: Path
 ) -> None:
     found = diagnose(run_of(tmp_path, [*FORKED, apply(47, "n2", 4), *lines]), STALL)
-    assert (found and found.cause) == cause
+    assert (found and found.id) == cause
     assert found is None or word in found.words
 
 
