@@ -7,10 +7,15 @@ begins, and the record names these nodes.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Any
 
 from harness.core.cluster import Cluster
-from harness.core.columns import called_within
+from harness.core.columns import FOREVER, called_within
+from harness.core.effects import DATA_LOSS, UNTIL_UNDONE
+from harness.core.effects import Effect as Effect  # noqa: PLC0414
+from harness.core.effects import EffectSpan as EffectSpan  # noqa: PLC0414
+from harness.core.old_effects import derived
 from harness.core.operations import OR_PEER, Operation, Outcome
 from harness.core.values import Value
 
@@ -42,7 +47,8 @@ that the fault did is undone.
 BARE_MAJORITY = "bare_majority"
 """The name of a figure in the proof of a fault's effect: periods in which it only stopped nodes.
 
-Each has its start and end in nanoseconds since the fault began, and these nodes.
+Each has its start and end in nanoseconds since the fault began, and these nodes. The record has
+them as :attr:`Effect.CONFINED`.
 """
 
 SILENT = "silent"
@@ -98,6 +104,8 @@ class FaultRecord:
         bit: whether the fault took effect. Read it through :attr:`took_effect`.
         healed: whether the fault was undone.
         error: why the fault could not be injected or undone.
+        effects: what the fault did to the cluster. None if nothing was recorded, as in runs of
+            earlier versions. :meth:`spans` works for these records, too.
     """
 
     id: str
@@ -111,6 +119,37 @@ class FaultRecord:
     healed: Proof
     error: str | None = None
     healing_ns: int | None = None
+    effects: tuple[EffectSpan, ...] | None = None
+
+    def spans(self, *kinds: Effect, node: str | None = None) -> list[EffectSpan]:
+        """The effects of these kinds, or of all kinds. With ``node``, only those on this node."""
+        every = self.timed(derived(self)) if self.effects is None else self.effects
+        found = [it for it in every if not kinds or it.kind in kinds]
+        return [it for it in found if node is None or node in it.nodes]
+
+    def nodes_with(self, *kinds: Effect) -> tuple[str, ...]:
+        """The nodes that had one of these effects at some time."""
+        return tuple(dict.fromkeys(node for it in self.spans(*kinds) for node in it.nodes))
+
+    def lasting(self, *kinds: Effect) -> list[EffectSpan]:
+        """The effects of these kinds that lasted until the harness began to undo the fault."""
+        last_ns = self.healing_ns or self.ended_ns or FOREVER
+        return [it for it in self.spans(*kinds) if it.end_ns is None or it.end_ns >= last_ns]
+
+    def timed(self, spans: Iterable[EffectSpan]) -> tuple[EffectSpan, ...]:
+        """Gives effects this fault's times where they have none, and adds those of its proof."""
+        found, began_ns = list(spans), self.asked_ns if self.began_ns is None else self.began_ns
+        first_ns = min([began_ns, *(it.start_ns for it in found if it.start_ns)])
+        ends = dict.fromkeys(UNTIL_UNDONE, self.ended_ns if self.healed.holds else None)
+        ends |= dict.fromkeys(DATA_LOSS)
+        for place, it in enumerate(found):
+            start_ns = it.start_ns or (first_ns if it.kind in UNTIL_UNDONE else began_ns)
+            end_ns = it.end_ns or ends.get(it.kind, self.healing_ns or self.ended_ns)
+            found[place] = replace(it, start_ns=start_ns, end_ns=end_ns and max(start_ns, end_ns))
+        periods: Any = self.bit.figures.get(BARE_MAJORITY, ())
+        for start, end, away in periods:
+            found.append(EffectSpan(Effect.CONFINED, away, (), began_ns + start, began_ns + end))
+        return tuple(found)
 
     @property
     def took_effect(self) -> Proof:

@@ -15,6 +15,8 @@ from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
 """A sentence about a fault. A later version of the harness may word it differently."""
+_EFFECTS = re.compile(rb'("healing_ns":\w+),"effects":(?:null|\[.*\])')
+"""The last field of a fault's record. Earlier versions did not store it."""
 
 
 def digest(folder: Path) -> str:
@@ -38,8 +40,8 @@ def digest(folder: Path) -> str:
 def comparable_digest(folder: Path) -> str:
     """The digest that this version gives a run, whichever version stored it.
 
-    Sentences about faults are left out. So are the messages in traces, because earlier versions
-    wrote none.
+    Sentences about faults are left out. So are their effects and the messages in traces, because
+    earlier versions wrote none.
     """
     return _hash(folder, every_byte=False)
 
@@ -52,7 +54,7 @@ def _hash(folder: Path, *, every_byte: bool) -> str:
     for name, path in sorted(files.items()):
         content = path.read_bytes() if path.exists() else b""
         if name == FAULTS and not every_byte:
-            content = _SENTENCE.sub(b"", content)
+            content = _SENTENCE.sub(b"", _EFFECTS.sub(rb"\1", content))
         elif name.startswith("trace/") and not every_byte:
             content = without_messages(content)
         # Without the lengths, bytes could move from one file to the next unnoticed.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.core.columns import having, of_form
+from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation, Outcome
 from harness.core.reachability import isolations
 from harness.core.run import RoleSpan, RunRecord
@@ -15,6 +16,13 @@ READS = frozenset({"read", "get", "snapshot", "dequeue"})
 
 CRASHING = {"kill": "killed", "power": "powered off"}
 """Faults that end a server → the word that describes its node in a sentence."""
+
+
+def how_ended(fault: FaultRecord) -> str:
+    """How a fault ended servers, for a sentence such as "n1 was killed"."""
+    if fault.spans(Effect.POWER_LOST):
+        return "powered off"
+    return "shut down" if fault.spans(Effect.SHUT_DOWN) else "killed"
 
 
 def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ...]:

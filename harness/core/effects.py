@@ -1,0 +1,100 @@
+"""What faults do to a cluster. Checks and reports decide by these effects, never by a fault's name.
+
+Plug-ins import these names from :mod:`harness.core.faults`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+
+from harness.core.cluster import Link
+
+
+class Effect(StrEnum):
+    """A kind of effect. docs/fault-effects.md says how each one changes a verdict."""
+
+    DOWN = "down"
+    """The fault has ended the server, in any way."""
+    SHUT_DOWN = "shut down"
+    """Accompanies ``DOWN`` if the server had time to save its data."""
+    POWER_LOST = "power lost"
+    """Accompanies ``DOWN`` if data that was not synced may be gone."""
+    RESTARTED = "restarted"
+    """The server may have ended and started again, at an unknown time within the span."""
+    PAUSED = "paused"
+    CUT = "cut"
+    """The links certainly drop all packets."""
+    INTERRUPTED = "interrupted"
+    """The fault stops or separates the nodes for short times, so they may serve nothing."""
+    DISK_FAILING = "disk failing"
+    """Writes or syncs return errors."""
+    SYNC_LOST = "sync lost"
+    """Accompanies ``DISK_FAILING`` if a failed sync drops its data."""
+    DISK_DAMAGED = "disk damaged"
+    """Stored data is wrong. The span has an end only if the fault repaired the data."""
+    TAIL_LOST = "tail lost"
+    """Accompanies ``DISK_DAMAGED`` if the end of a file is gone, which no server can notice."""
+    DISK_EMPTIED = "disk emptied"
+    MEMBERS_CHANGED = "members changed"
+    """The nodes may or may not be voters."""
+    VOTE_LOST = "vote lost"
+    """The nodes are certainly no voters."""
+    LEADER_MOVED = "leader moved"
+    """The leader was asked to transfer its leadership."""
+    NO_WRITES = "no writes"
+    """Clients only read."""
+    CONFINED = "confined"
+    """The fault's promise that it harms only these nodes, and those that it stops or cuts off.
+
+    Without it, a fault may also do things that the harness cannot see.
+    """
+
+
+DATA_LOSS = (Effect.DISK_DAMAGED, Effect.TAIL_LOST, Effect.DISK_EMPTIED)
+"""Effects that destroy synced data. They outlast their fault."""
+
+UNTIL_UNDONE = (Effect.CONFINED, Effect.MEMBERS_CHANGED, Effect.INTERRUPTED, Effect.RESTARTED)
+"""Effects that continue while their fault is being undone."""
+
+
+@dataclass(frozen=True, slots=True)
+class EffectSpan:
+    """An effect on nodes or directed links. Times are in nanoseconds since the start of the load.
+
+    Attributes:
+        start_ns: when the effect began. A fault leaves it at 0 to mean its own start.
+        end_ns: when the harness began to undo the effect. None if it has not.
+        detail: a text for reports, such as the damaged place.
+    """
+
+    kind: Effect
+    nodes: tuple[str, ...] = ()
+    links: tuple[Link, ...] = ()
+    start_ns: int = 0
+    end_ns: int | None = None
+    detail: str = ""
+
+    def overlaps(self, since_ns: float, until_ns: float) -> bool:
+        """Whether the effect was in force at some time between these two."""
+        return self.start_ns < until_ns and (self.end_ns is None or since_ns < self.end_ns)
+
+
+@dataclass(slots=True)
+class EffectLog:
+    """The effects of one fault so far. ``now`` returns the time since the start of the load."""
+
+    now: Callable[[], int] = int
+    spans: list[EffectSpan] = field(default_factory=list)
+
+    def begin(self, kind: Effect, nodes: Iterable[str] = (), links: Iterable[Link] = ()) -> None:
+        """Records an effect from now on. Without a call of :meth:`end`, it ends with the fault."""
+        self.spans.append(EffectSpan(kind, tuple(nodes), tuple(sorted(links)), self.now()))
+
+    def end(self, kind: Effect, nodes: Iterable[str] = (), links: Iterable[Link] = ()) -> None:
+        """Ends the effects that began with the same arguments."""
+        wanted = kind, {*nodes}, {*links}
+        for place, it in enumerate(self.spans):
+            if it.end_ns is None and (it.kind, {*it.nodes}, {*it.links}) == wanted:
+                self.spans[place] = replace(it, end_ns=self.now())

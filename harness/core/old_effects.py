@@ -1,0 +1,85 @@
+"""The effects of faults whose records have none, because an earlier version stored them.
+
+This is the only place that judges a fault by its name. A new nemesis needs no row here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from harness.core.effects import DATA_LOSS, Effect, EffectSpan
+from harness.core.values import Record, Value, thaw
+
+if TYPE_CHECKING:
+    from harness.core.faults import FaultRecord
+
+_KILLED = (Effect.DOWN, Effect.CONFINED)
+_ROUNDS = (Effect.INTERRUPTED, Effect.RESTARTED)
+_DAMAGED = (Effect.RESTARTED, Effect.DISK_DAMAGED)
+_MEMBERS = (Effect.MEMBERS_CHANGED, Effect.CONFINED)
+
+_TABLE: Mapping[str, tuple[Effect, ...]] = {
+    "kill steady": _KILLED,
+    "power": (*_KILLED, Effect.POWER_LOST),
+    "pause": (Effect.PAUSED, Effect.CONFINED),
+    "restart": (Effect.RESTARTED, Effect.CONFINED),
+    "upgrade": (Effect.RESTARTED,),
+    "partition": (Effect.CUT, Effect.CONFINED),
+    "partition:clients disk:slow": (),
+    "disk": (Effect.DISK_FAILING,),
+    "disk:lost-sync": (Effect.DISK_FAILING, Effect.SYNC_LOST),
+    "disk:flip disk:misdirect": _DAMAGED,
+    "disk:truncate disk:torn": (*_DAMAGED, Effect.TAIL_LOST),
+    "membership": _MEMBERS,
+    "membership:remove membership:learner": (*_MEMBERS, Effect.VOTE_LOST),
+    "membership:replace": (*_MEMBERS, Effect.VOTE_LOST, Effect.DISK_EMPTIED),
+    "membership:wipe": (*_MEMBERS, Effect.DISK_EMPTIED),
+    "transfer": (Effect.LEADER_MOVED,),
+    "snapshot": (Effect.CONFINED,),
+    "handover": (Effect.INTERRUPTED, Effect.CONFINED),
+    "churn:cut steady:split unaware": (Effect.INTERRUPTED,),
+    "churn crash survivors bounce laggard backlog comeback deposed stalemate shuffle": _ROUNDS,
+    "crash:power crash:mixed": (*_ROUNDS, Effect.POWER_LOST),
+    "rivals": (*_ROUNDS, Effect.MEMBERS_CHANGED),
+    "idle": (*_ROUNDS, Effect.NO_WRITES),
+}
+_KINDS = {name: kinds for names, kinds in _TABLE.items() for name in names.split()}
+
+_ACTING_NS = 30_000_000
+"""A restarted server may write its first line this long before the fault counts as begun."""
+
+
+def derived(fault: FaultRecord) -> Iterator[EffectSpan]:
+    """The effects that follow from a fault's name and data. Most times are left to the caller."""
+    data, figures = fault.resolved, fault.took_effect.figures
+    is_split = fault.kind == "steady" and len(fault.hit) > 1
+    variant = "split" if is_split else data.get("how") or data.get("shape")
+    kinds = _KINDS.get(f"{fault.kind}:{variant}", _KINDS.get(fault.kind, ()))
+    drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}
+    links = tuple(sorted((it, to) for to in drops for it in drops[to]))
+    for kind in kinds:
+        if fault.kind == "snapshot":
+            yield EffectSpan(kind)
+        elif kind is Effect.MEMBERS_CHANGED and fault.kind == "membership":
+            yield EffectSpan(kind, fault.hit, start_ns=fault.asked_ns)
+        elif kind in DATA_LOSS:
+            yield from (_loss(fault, kind, node) for node in fault.hit)
+        elif kind is Effect.CUT and "cuts" in figures:
+            # Links that flapped are known to be cut only at the end.
+            yield EffectSpan(kind, (), links, fault.healing_ns or fault.ended_ns or 0)
+        elif fault.hit or links or kind in (Effect.LEADER_MOVED, Effect.MEMBERS_CHANGED):
+            yield EffectSpan(kind, fault.hit, links)
+    if fault.kind == "disk" and figures.get("gone"):
+        yield EffectSpan(Effect.RESTARTED, tuple(_plain(figures["gone"])))
+
+
+def _plain(data: Value) -> Any:
+    return thaw(data) if isinstance(data, Record | tuple) else {}
+
+
+def _loss(fault: FaultRecord, kind: Effect, node: str) -> EffectSpan:
+    start_ns = max(fault.asked_ns, (fault.began_ns or 0) - _ACTING_NS)
+    repaired = fault.healed.holds and node in _plain(fault.took_effect.figures.get("refused"))
+    place = _plain(fault.resolved.get("where")).get(node, "")
+    return EffectSpan(kind, (node,), (), start_ns, fault.ended_ns if repaired else None, place)
