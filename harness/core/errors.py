@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
-from typing import Self
 
 from harness.core.verdict import ExitCode
 
@@ -15,12 +15,6 @@ class HarnessError(Exception):
     """
 
     exit_code = ExitCode.INTERNAL
-    nodes: tuple[str, ...] = ()
-
-    def at(self, *nodes: str) -> Self:
-        """Notes the nodes that failed, so that the report shows their logs. Returns the error."""
-        self.nodes = nodes
-        return self
 
 
 class UsageError(HarnessError):
@@ -58,6 +52,11 @@ class Failed(Exception):
 
     After any other exception the harness assumes that a write may have taken effect.
     """
+
+
+def named_in(message: str, nodes: Iterable[str]) -> tuple[str, ...]:
+    """The nodes that a message names. Targets and plug-ins report their errors only as text."""
+    return tuple(it for it in nodes if re.search(rf"\b{re.escape(it)}\b", message))
 
 
 def unknown(what: str, name: str, known: Iterable[str]) -> UsageError:
