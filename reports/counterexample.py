@@ -11,9 +11,8 @@ from dataclasses import dataclass, replace
 
 from harness.core.columns import between, distinct, having, of_form, samples, unlisted
 from harness.core.faults import FaultRecord
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import ANSWERED, Operation, Outcome
 from harness.core.run import RunRecord
-from harness.core.transactions import TXN
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, LaneSegment
 from harness.reports.words import clean, counted, joined, numeral, shorten
@@ -65,7 +64,8 @@ class ShownOperation:
         words, reads = first.words(), item.call.value is None
         if item.outcome is Outcome.OK and isinstance(item.result, tuple):
             # The result of a snapshot or a batch says more than its request.
-            words = words if reads or item.call.f == TXN else f"{item.call.f} {show(item.result)}"
+            if not reads and (item.call.f in ANSWERED or not item.call.function.result):
+                words = f"{item.call.f} {show(item.result)}"
             if reads and len(words) > LABEL:
                 words = f"{item.call.f} → {counted(len(item.result), 'element')}"
         missing = f", {self.lacks} missing" if self.lacks else ""

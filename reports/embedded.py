@@ -9,7 +9,7 @@ import math
 from collections.abc import Sequence
 
 from harness.core.faults import FaultRecord
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import ANSWERED, Operation, Outcome
 from harness.core.transactions import SELECT, TXN
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import show
@@ -170,12 +170,12 @@ def value_text(item: Operation) -> str:
     """The value of an operation for the table: the value that was sent, or else the result."""
     call, answered = item.call, item.outcome is Outcome.OK
     if call.value is None:
-        came = answered and (item.result is not None or call.f in ("read", "get"))
+        came = answered and (item.result is not None or call.function.reads)
         text = shorten(show(item.result), VALUE) if came else ""
         if isinstance(item.result, tuple) and len(text) > LIST:
             return f"{counted(len(item.result), 'element')}: {shorten(text, LIST)}"
         return text
-    if call.f == TXN:
+    if call.function.result and call.f not in ANSWERED:
         return shorten(item.words(), VALUE)
     filled = item.outcome is Outcome.OK and isinstance(item.result, tuple)
     return shorten(show(item.result if filled else call.value), VALUE)

@@ -113,9 +113,9 @@ def function(name: str) -> Function:
     return _table.get(name) or _change(name, session=True, shows_writes=False)
 
 
-def known_functions() -> Sequence[Function]:
-    """The built-in and the registered functions."""
-    return [*_table.values()]
+def known_functions() -> Mapping[str, Function]:
+    """The built-in and the registered functions, by name."""
+    return dict(_table)
 
 
 def register(functions: Iterable[Function]) -> None:

@@ -57,6 +57,7 @@ class TargetOptions:
         model: the model of the workload, if it has one.
         sql, sql_replica, isolation, promise, txn_pause_ms, operation_timeout_s: the options of
             :class:`~harness.core.plan.RunSpec` with the same names.
+        probe: a harmless call that shows whether a node serves, if the workload has its own.
     """
 
     bugs: tuple[str, ...] = ()
@@ -75,6 +76,7 @@ class TargetOptions:
     promise: str = ""
     txn_pause_ms: float = 0.0
     operation_timeout_s: float = 5.0
+    probe: Call | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -451,7 +453,8 @@ class Workload(Protocol):
     functions: frozenset[str]
     """The functions that the workload calls.
 
-    Functions in the workload's attribute ``optional`` are left out if the clients lack them.
+    Functions in the workload's attribute ``optional`` are left out if the clients lack them. Its
+    attribute ``defines`` has a :class:`~harness.core.operations.Function` for each new function.
     """
 
     def next(self, thread: int) -> Call | None:
@@ -695,7 +698,10 @@ class Evidence:
 
 
 class Checker(Protocol):
-    """A check. Its result depends only on its arguments and the trace files."""
+    """A check. Its result depends only on its arguments and the trace files.
+
+    Its optional attribute ``description`` says what it expects of the system, for reports.
+    """
 
     @property
     def name(self) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from harness.core.columns import of_form, samples
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import READS, Operation, Outcome
 from harness.core.steps import as_steps, changed_keys, only_reads
 from harness.core.transactions import READ, TXN
 from harness.core.units import SECOND, show_ms
@@ -62,7 +62,7 @@ def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
 def _answers(read: Operation) -> Iterator[tuple[Value, Value]]:
     if read.call.f == TXN:
         yield from ((key, value) for f, key, value in as_steps(read.result) if f == READ)
-    else:
+    elif read.call.f in READS:  # Other reads may return a part of a key, or any order.
         yield read.call.key, read.result
 
 

@@ -17,13 +17,13 @@ from functools import partial
 from typing import Protocol
 
 from harness.core.cluster import Cluster
-from harness.core.operations import CHANGES, READS, Call, Completion, Outcome, is_answer
+from harness.core.operations import Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, Target, Workload
 from harness.core.steps import changed_keys, read_of
 from harness.core.tasks import first_cause
 from harness.core.values import Value
 from harness.engine.journal import Journal
-from harness.engine.routes import INDEPENDENT, Route
+from harness.engine.routes import Route
 
 FAILURE_PAUSE_S = 0.05
 """How long a thread waits after a definite failure. A dead node refuses calls at once, and would
@@ -146,12 +146,12 @@ class ReadAfterWrite:
         self._waiting.pop(thread, None)
         return read.result() if read.done() else None
 
-    def changed(self, thread: int, node: str, key: Value) -> None:
+    def changed(self, thread: int, node: str, key: Value, f: str = "read") -> None:
         """Lets one waiting thread read ``key``, which ``thread`` has just changed at ``node``.
 
-        Only a thread that waits at another node is chosen.
+        Only a thread that waits at another node is chosen. It calls the function ``f``.
         """
-        self._hand_over(thread, node, Call("read", key), own=self._own)
+        self._hand_over(thread, node, Call(f, key), own=self._own)
 
     def committed(self, thread: int, node: str, keys: Sequence[Value]) -> None:
         """Lets a thread read the keys that a transaction of ``thread`` has just changed.
@@ -276,13 +276,13 @@ class Worker:
             call = call or (self._last_read if is_idle else self.workload.next(self.thread))
             if call is None:
                 return
-            self._last_read = call if call.f in READS else self._last_read
+            self._last_read = call if call.function.reads else self._last_read
             node = self.route.choose(call, due_s, is_taken) if self.route else self.node
             self.burst(node, 0 if is_idle else self.pace.extra(self.thread))
             session = self._sessions.get(node)
             if session is None or session.busy:
                 session = self._sessions[node] = _Session(self._new_process())
-            if self.route is None or call.f not in INDEPENDENT:
+            if self.route is None or call.function.session:
                 await self._call(session, node, call)
             else:
                 # At its own node, a thread has an old and a young call if the node does not answer.
@@ -343,8 +343,9 @@ class Worker:
         client = session.client
         done = await perform(self.journal, client, session.process, node, call, self.timeout_s)
         self.workload.ended(call, done)
-        if self.pairs and done.outcome is Outcome.OK and call.f in CHANGES:
-            self.pairs.changed(self.thread, node, call.key)
+        read_by = call.function.read_by
+        if self.pairs and done.outcome is Outcome.OK and read_by in self.workload.functions:
+            self.pairs.changed(self.thread, node, call.key, read_by)
         elif self.pairs and done.outcome is Outcome.OK and (keys := changed_keys(call)):
             self.pairs.committed(self.thread, node, keys)
         if done.outcome is Outcome.INFO:

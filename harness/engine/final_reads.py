@@ -14,16 +14,7 @@ from itertools import groupby
 
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
-from harness.core.operations import (
-    BLIND,
-    CHANGES,
-    FIRST_FINAL,
-    READS,
-    Call,
-    Completion,
-    Outcome,
-    is_answer,
-)
+from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.replicas import final_differences
 from harness.core.steps import only_reads
@@ -137,7 +128,7 @@ class FinalReads:
         ]
         for call, group in groupby(calls, key=lambda pair: pair[1]):
             nodes = [node for node, _ in group]
-            if call.f in READS:
+            if call.function.reads:
                 yield call, self.nodes if self.everywhere and not self.exact else nodes
             elif only_reads(call):
                 yield call, nodes
@@ -152,8 +143,8 @@ class FinalReads:
     async def _is_answered(self, call: Call, wanted: Sequence[str]) -> bool:
         """Makes a call at the ``wanted`` nodes. If none of them answers, asks the other nodes.
 
-        Returns True if a node answered, or if the call must not be repeated. A change must not be
-        repeated, because it may still take effect.
+        Returns True if a node answered, or if the call must not be repeated. A change that writes
+        a value must not be repeated, because it may still take effect.
         """
         patient = self.journal.now() < self.until_ns
         usual = [it for it in wanted if it not in self.silent]
@@ -164,7 +155,8 @@ class FinalReads:
             index = self.journal.invoke(self._next_process(), wanted[0], call)
             self.journal.complete(index, Completion(Outcome.FAIL, error=NOT_SENT))
         answers = [await self._ask(node, call) for node in asked]
-        if call.f in CHANGES | BLIND:
+        function = call.function
+        if function.blind or (function.argument and not function.session and not only_reads(call)):
             return True
         while patient and not any(answers) and len(asked) < len(self.nodes):
             asked.append(await self._other(asked))

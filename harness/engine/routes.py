@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from harness.core.operations import BLIND, CHANGES, READS, Call
+from harness.core.operations import Call
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 
@@ -21,12 +21,6 @@ ABORTS = 4
 """How many transactions in a row may fail at a node that has answered, before a thread leaves it.
 
 A conflict with another transaction looks like a refusal, but would happen at any node.
-"""
-
-INDEPENDENT = READS | CHANGES | BLIND | {"dequeue", "generate", "transfer", TXN}
-"""Functions whose calls do not depend on the client's earlier calls.
-
-Unknown functions stay at the thread's own node, because they may belong to a session.
 """
 
 
@@ -98,9 +92,9 @@ class Route:
         way.node = (way.serving if node == self.home else None) or self._after(node)
 
     def _way(self, call: Call) -> _Way | None:
-        if only_reads(call):
-            return self._reads
-        return self._changes if call.f in INDEPENDENT or call.f == "acquire" else None
+        if call.function.session and call.f != "acquire":
+            return None
+        return self._reads if only_reads(call) else self._changes
 
     def _after(self, node: str) -> str:
         return self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]

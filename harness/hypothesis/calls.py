@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
-from harness.core.operations import Call
+from harness.core.operations import BLIND, PLAIN_READS, Call, known_functions
 from harness.core.plan import RunSpec, Script, ScriptedCall
 from harness.core.record import record
 from harness.core.steps import changed_keys, read_of
@@ -40,9 +40,6 @@ FUNCTIONS = {
     **dict.fromkeys(STEPS, (TXN,)),
 }
 """The functions that the strategies call for a workload, the simplest first."""
-
-NOT_READ = frozenset({"dequeue", "acquire", "release", "open", "transfer", "snapshot"})
-"""Functions whose keys have no value that a final read could return."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +160,7 @@ def filled_in(draft: Draft, given: list[int]) -> Call:
     """
     if draft.f == TXN:
         return Call(TXN, None, tuple(filled_steps(cast("Sequence[DraftStep]", draft.value), given)))
-    if draft.f in ("read", "increment", "dequeue", "generate"):
+    if draft.f == "increment" or not draft.function.argument:
         return Call(draft.f, draft.key, draft.value)
     expected = given[-1 - draft.back] if draft.back < len(given) else None
     given.append(len(given) + 1)
@@ -205,6 +202,16 @@ def final_calls(calls: Iterable[Call], nodes: Sequence[str]) -> Iterator[tuple[s
             # The additional dequeue finds the queue empty, which shows what was lost.
             for node in islice(cycle(nodes), made["enqueue"] + 1):
                 yield node, Call("dequeue", key)
-        elif made.keys() - NOT_READ:
-            f = "generate" if made["generate"] else "read"
-            yield from ((node, Call(f, key)) for node in nodes)
+        else:
+            for f in sorted({*map(_shown_by, made)} - {""}):
+                yield from ((node, Call(f, key)) for node in nodes)
+
+
+def _shown_by(f: str) -> str:
+    """The function that shows the final state of a key after calls of ``f``. Empty if none does."""
+    known = known_functions().get(f)
+    if known is None or f in BLIND | PLAIN_READS:
+        return "read"
+    return known.read_by or (
+        f if known.result and known.shows_writes and not known.argument else ""
+    )

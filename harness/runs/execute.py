@@ -46,6 +46,7 @@ from harness.store.digest import digest
 from harness.store.layout import HISTORY
 from harness.store.load import load_evidence, load_run
 from harness.store.run import RunFolder, save_judgement
+from harness.workloads.definitions import define_functions
 
 KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS)
 """Files of a node that are kept. The others are listed in files.txt and removed."""
@@ -101,7 +102,8 @@ def run_quietly(
     confirm_run(run)
     plan = run.plan
     folder = RunFolder.create(out, plan.spec)
-    folder.save_plan(plan)
+    define_functions(run.workload)  # Another run may have used the same names since.
+    folder.save_plan(plan, getattr(run.workload, "defines", ()))
     # Plans of older versions have no checkers.
     planned = plan.checkers or run.workload.checkers
     try:

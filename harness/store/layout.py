@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.core.faults import FaultRecord
+from harness.core.operations import Function
 from harness.core.protocols import NodeStatus
 from harness.core.run import Ending, Noticed
 from harness.core.settings import Settings
@@ -44,6 +45,7 @@ class Meta:
         duration_ns: how long the run took. None while it runs.
         noticed: the violation that the live checker found, if it found one.
         settings: what the clients asked of the system. None before the load began.
+        functions: the functions that the workload defines, so that reports need no plug-in.
     """
 
     version: int
@@ -56,6 +58,7 @@ class Meta:
     duration_ns: int | None = None
     noticed: Noticed | None = None
     settings: Settings | None = None
+    functions: tuple[Function, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

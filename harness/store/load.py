@@ -12,7 +12,7 @@ from harness.core.explanation import Explanation
 from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
 from harness.core.native import COMPILED
-from harness.core.operations import History
+from harness.core.operations import History, register
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
 from harness.core.protocols import Evidence
@@ -56,7 +56,7 @@ def is_run_folder(path: Path) -> bool:
 
 
 def load_run(folder: Path) -> RunRecord:
-    """Reads the whole record of a run.
+    """Reads the whole record of a run, and registers the functions of its workload.
 
     If the run was cut off, the record has everything that was written. An incomplete last line is
     ignored. Without a verdict, the run counts as interrupted.
@@ -66,6 +66,7 @@ def load_run(folder: Path) -> RunRecord:
         FormatError: a file is damaged, or of a newer version.
     """
     meta = load_meta(folder)
+    register(meta.functions)
     plan = _read(folder / PLAN, Plan)
     header, history = _history(folder)
     faults = load_faults(folder)

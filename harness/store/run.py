@@ -27,7 +27,7 @@ from harness.core.events import (
     RunEvent,
     ViolationNoticed,
 )
-from harness.core.operations import Complete, Invoke
+from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
 from harness.core.run import Ending
 from harness.core.stored_formats import STORED
@@ -88,8 +88,9 @@ class RunFolder:
         """The folder ``nodes``, which contains a home ``nodes/<n>`` for each node."""
         return self.path / NODES
 
-    def save_plan(self, plan: Plan) -> None:
-        """Writes plan.json."""
+    def save_plan(self, plan: Plan, functions: Sequence[Function] = ()) -> None:
+        """Writes plan.json. The new functions of the workload follow with the next meta.json."""
+        self.meta = replace(self.meta, functions=tuple(functions))
         self._nodes = plan.nodes
         _save(self.path / PLAN, plan.allowed(False))
 

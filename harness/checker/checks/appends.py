@@ -27,6 +27,7 @@ class AppendCheck(GrowOnlyCheck):
     """Finds lost, stale, duplicate and phantom elements of lists, and wrong orders."""
 
     name = "append"
+    description = "A list has every acknowledged element once, and all clients see the same order."
     adds = "append"
 
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:

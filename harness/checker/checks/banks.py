@@ -65,10 +65,10 @@ class BankCheck:
     """Finds totals that change, negative balances, and money or transfers that are lost."""
 
     name = "bank"
+    description = "The total of all accounts never changes, and no balance is negative."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The time is linear in the size of all snapshots."""
-        parts = by_key(evidence.history.operations, FUNCTIONS)
         operations = evidence.history.operations
         done = [it.call.f for it in operations if it.outcome is Outcome.OK]
         snapshots, moves = done.count("snapshot"), done.count("transfer")
@@ -78,11 +78,15 @@ class BankCheck:
             f"{counted(opened, 'bank')}"
         )
         unknown = None if snapshots and moves else f"nothing to check: {scope}"
-        budget = Budget(limits)
-        banks = [bank for bank in (_bank(*part) for part in parts.items()) if bank is not None]
-        found = (item for bank in banks for item in _wrong(bank, budget))
+        losses, found = flaws(operations, Budget(limits))
         figures = {"snapshots": snapshots, "transfers": moves, "banks": opened}
-        return result_of(self.name, found, scope, unknown, figures, _losses(banks))
+        return result_of(self.name, found, scope, unknown, figures, losses)
+
+
+def flaws(calls: Sequence[Operation], budget: Budget) -> tuple[Sequence[Loss], Iterator[Anomaly]]:
+    """The losses of all banks, and their impossible snapshots."""
+    banks = [bank for part in by_key(calls, FUNCTIONS).items() if (bank := _bank(*part))]
+    return _losses(banks), (item for bank in banks for item in _wrong(bank, budget))
 
 
 def _bank(key: Value, operations: Sequence[Operation]) -> Bank | None:

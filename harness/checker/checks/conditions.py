@@ -15,9 +15,9 @@ from math import inf
 from typing import NamedTuple
 
 from harness.checker.checks.results import anomaly, in_key
-from harness.checker.checks.writes import READS, written_value
+from harness.checker.checks.writes import written_value
 from harness.core import findings
-from harness.core.operations import Operation, Versions
+from harness.core.operations import PLAIN_READS, Operation, Versions
 from harness.core.values import Value
 from harness.core.verdict import Anomaly
 
@@ -72,7 +72,7 @@ def ignored_conditions(
 
 def _steps(operations: Sequence[Operation], versions: Mapping[int, Versions]) -> Iterator[_Step]:
     """The steps of one key whose order is certain, because no change overlaps with them."""
-    changes = [it for it in operations if it.call.f not in READS]
+    changes = [it for it in operations if it.call.f not in PLAIN_READS]
     ends = [-inf, *accumulate((inf if it.end is None else it.end for it in changes), max)]
     starts = [*(it.start for it in changes), inf]
     for at, (one, two) in enumerate(pairwise(changes)):
@@ -95,8 +95,10 @@ def _count_changes(operations: Sequence[Operation], versions: Mapping[int, Versi
     """Whether each value of a key was read with at most one version for each of its writes."""
     writes: Counter[Value] = Counter()
     shown: dict[Value, set[int | str]] = {}
-    for it in sorted(operations, key=lambda it: (it.end or 0) if it.call.f in READS else it.start):
-        if it.call.f not in READS:
+    for it in sorted(
+        operations, key=lambda it: (it.end or 0) if it.call.f in PLAIN_READS else it.start
+    ):
+        if it.call.f not in PLAIN_READS:
             writes[written_value(it)] += 1
         elif found := versions.get(it.index, _NONE).found:
             shown.setdefault(it.result, set()).add(found)
@@ -127,12 +129,12 @@ def _replaced(operations: Sequence[Operation], versions: Mapping[int, Versions])
     shown: dict[int | str | None, Operation] = {}
     for it in operations:
         shown[versions.get(it.index, _NONE).found] = it
-        if it.call.f not in READS:
+        if it.call.f not in PLAIN_READS:
             value = written_value(it)
             last[value] = max(last.get(value, 0), inf if it.end is None else it.end)
     if None in last:
         return  # After a delete, the versions may begin again.
-    done = [it for it in operations if it.call.f not in READS and it.end is not None]
+    done = [it for it in operations if it.call.f not in PLAIN_READS and it.end is not None]
     # Of each change and all later ones, the one that ended first.
     first = [*accumulate(reversed(done), partial(min, key=lambda it: it.end or 0))][::-1]
     for it in done:
@@ -140,7 +142,7 @@ def _replaced(operations: Sequence[Operation], versions: Mapping[int, Versions])
         if wanted is None or wanted in _ABSENT or wanted not in shown:
             continue
         old = shown[wanted]
-        value = old.result if old.call.f in READS else written_value(old)
+        value = old.result if old.call.f in PLAIN_READS else written_value(old)
         since = max(old.end or 0, last.get(value, 0))
         place = bisect_right(done, since, key=lambda one: one.start)
         other = first[place] if place < len(first) else it

@@ -35,6 +35,7 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 ADDS = frozenset({"add", "increment"})
 """The functions that add their argument to a counter. Their result is ignored."""
+FUNCTIONS = ADDS | {"read"}
 
 LOOK_BACK = 4
 """Each read is compared with at most this many earlier reads, the latest ones."""
@@ -50,11 +51,12 @@ class CounterCheck:
     """Finds additions that are lost, counted twice or never made. Counters begin at 0."""
 
     name = "counter"
+    description = "A read counts all acknowledged additions, and nothing that was not added."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check, in O(n log n) for n operations."""
         everything = evidence.history.operations
-        keys = by_key(everything, ADDS | {"read"})
+        keys = by_key(everything, FUNCTIONS)
         for operation in everything:
             delta = operation.call.value
             if operation.call.f in ADDS and type(delta) is not int:

@@ -7,50 +7,30 @@ system has undone the write, and the earlier read was wrong.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from harness.checker.checks.losses import last_reads
-from harness.checker.checks.results import anomaly, counted, of_key, result_of
-from harness.checker.checks.writes import (
-    READS,
-    WRITES,
-    endings,
-    may_be_last,
-    read_value,
-    written_value,
-)
+from harness.checker.checks.results import anomaly, counted, of_key
+from harness.checker.checks.writes import WRITES, may_be_last, read_value, written_value
 from harness.core import findings
-from harness.core.columns import samples
-from harness.core.operations import Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult
+from harness.core.verdict import Anomaly
 
 
-class DirtyReadCheck:
-    """Finds the keys whose final reads show that an earlier read was dirty.
-
-    Users cannot select this check. Its findings are added to those of a consistency level.
-    """
-
-    name = "dirty-reads"
-
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
-        """Runs the check, in linear time. Nothing is found if there are no final reads."""
-        operations = evidence.history.operations
-        keys = endings(operations) if any(it.final for it in samples(operations)) else {}
-        found = [it for key, some in keys.items() if (it := _dirty_read(key, some))]
-        if len(found) > 1:
-            others = counted(len(found) - 1, "more key")
-            words = f"{found[0].sentence} The same happened with {others}."
-            found[0] = replace(found[0], sentence=words)
-        return result_of(self.name, iter(found), counted(len(keys), "key"), None, {})
+def dirty_reads(keys: Mapping[Value, Sequence[Operation]]) -> Iterator[Anomaly]:
+    """Finds the keys whose final reads show that an earlier read was dirty."""
+    found = [it for key, some in keys.items() if (it := _dirty_read(key, some))]
+    if len(found) > 1:
+        words = f"{found[0].sentence} The same happened with {counted(len(found) - 1, 'more key')}."
+        found[0] = replace(found[0], sentence=words)
+    yield from found
 
 
 def _dirty_read(key: Value, operations: Sequence[Operation]) -> Anomaly | None:
     writes = [it for it in operations if it.call.f in WRITES and it.outcome is not Outcome.FAIL]
-    reads = [it for it in operations if it.call.f in READS and it.outcome is Outcome.OK]
+    reads = [it for it in operations if it.call.f in PLAIN_READS and it.outcome is Outcome.OK]
     final = [it for it in last_reads(reads, writes) if it.final]
     if not final:
         return None

@@ -15,6 +15,7 @@ class EchoCheck:
     """Finds answers that differ from the value that was sent."""
 
     name = "echo"
+    description = "Every answer is equal to its request."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check. The time is linear in the number of operations."""

@@ -1,97 +1,116 @@
-"""Finds what sets, lists, counters and queues have lost, from only a few of their operations.
+"""The loss checks, which find what objects have lost from only a few of their operations.
 
-The checks of these objects report the same losses. But they look at every operation, because they
-find other violations too.
+Each model names its loss checks (:class:`harness.checker.models.registry.Entry`). The full checks
+with the same names report the same losses, but look at every operation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from typing import TypeAlias
 
-from harness.checker.checks import counters, elements, grow_only, queues
-from harness.checker.checks.grow_only import GrowOnly
+from harness.checker.checks import banks, counters, elements, grow_only, queues, writes
+from harness.checker.checks.dirty_reads import dirty_reads
 from harness.checker.checks.losses import Loss, successful
 from harness.checker.checks.results import result_of
+from harness.checker.models.guess import guess
+from harness.checker.models.registry import loss_checks
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import by_key, distinct, having, of_form, samples
+from harness.core.errors import UsageError
 from harness.core.operations import History, Operation
 from harness.core.protocols import Limits
+from harness.core.run import RunRecord
 from harness.core.values import Value
-from harness.core.verdict import CheckResult
+from harness.core.verdict import Anomaly, CheckResult
+
+Found: TypeAlias = tuple[Sequence[Loss], Iterable[Anomaly]]
+LossCheck: TypeAlias = Callable[[History, Sequence[Operation], Budget], Found]
+"""Gets a history, and the operations of the keys that may have lost something."""
 
 
 def checked(
-    history: History, keys: Collection[Value] | None, limits: Limits
+    names: Iterable[str], history: History, keys: Collection[Value] | None, limits: Limits
 ) -> Iterator[CheckResult]:
-    """The losses and the vanished elements, for each kind of object that fits the history.
+    """The results of some loss checks. Only ``keys`` may have losses. None stands for all keys."""
+    suspects = history.operations if keys is None else having(history.operations, "key", keys)
+    for check in _fitting(names, history):
+        losses, others = check(history, suspects, Budget(limits))
+        yield result_of("losses", others, "", None, {}, losses)
 
-    ``keys`` are those that may have any. None stands for all keys.
-    """
-    operations, budget = history.operations, Budget(limits)
-    suspects = operations if keys is None else having(operations, "key", keys)
-    grown = [replace(it, timed=history.timed) for it in _collections(operations, suspects)]
+
+def losses_of_run(record: RunRecord) -> Sequence[Loss]:
+    """The losses for each key. Banks have none, because balances do not show the lost calls."""
+    history = record.history
+    names = {it.checker.removesuffix("-in-the-end") for it in record.results} & _CHECKS.keys()
+    with suppress(UsageError):  # No model fits.
+        names = names or {*loss_checks(record.model or guess(history).models[0])}
+    check = next(_fitting(sorted(names - {"bank"}), history), None)
+    return check(history, history.operations, Budget(Limits()))[0] if check else ()
+
+
+def _fitting(names: Iterable[str], history: History) -> Iterator[LossCheck]:
+    """The checks that know all called functions. Any other function may have removed data."""
+    called = history.called().keys()
+    return (check for functions, check in map(_CHECKS.__getitem__, names) if called <= functions)
+
+
+def _acknowledged(history: History) -> Sequence[Operation]:
+    return successful(of_form(history.operations, lambda it: it.call.function.blind))
+
+
+def _of_registers(history: History, _suspects: Sequence[Operation], _budget: Budget) -> Found:
+    keys = writes.endings(history.operations)
+    return writes.losses(keys), dirty_reads(keys)
+
+
+def _of_elements(
+    adds: str, history: History, suspects: Sequence[Operation], budget: Budget
+) -> Found:
+    endings = (grow_only.ending(*item, adds) for item in by_key(suspects).items())
+    grown = [replace(it, timed=history.timed) for it in endings if not isinstance(it, str)]
     lacking = (it for known in grown for it in elements.missing(known, budget, {}))
     vanished = (it for it in lacking if it.kind == findings.VANISHED_ELEMENT)
-    yield result_of("elements", vanished, "", None, {}, _of_collections(operations, grown))
-    others = _of_counters(operations, suspects) or _of_queues(operations)
-    yield result_of("losses", iter(()), "", None, {}, others)
-
-
-def losses(operations: Sequence[Operation]) -> Sequence[Loss]:
-    """The losses for each key. Empty if the history is of another kind of object."""
-    return (
-        _of_collections(operations, _collections(operations, operations))
-        or _of_counters(operations, operations)
-        or _of_queues(operations)
-    )
-
-
-def _calls_only(operations: Sequence[Operation], functions: Collection[str]) -> bool:
-    return all(it.call.f in functions for it in samples(operations))
-
-
-def _changes(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The acknowledged additions, appends or enqueues."""
-    return successful(of_form(operations, lambda it: it.call.f not in ("read", "dequeue")))
-
-
-def _collections(operations: Sequence[Operation], suspects: Sequence[Operation]) -> list[GrowOnly]:
-    """The ending of each set or list among the suspects."""
-    adds = "add" if _calls_only(operations, ("add", "read")) else "append"
-    reads = successful(of_form(operations, lambda it: it.call.f == "read"))
-    if not _calls_only(operations, (adds, "read")) or not all(
-        isinstance(it.result, tuple | None) for it in samples(reads)
-    ):
-        return []
-    endings = (grow_only.ending(*item, adds) for item in by_key(suspects).items())
-    return [it for it in endings if not isinstance(it, str)]
-
-
-def _of_collections(operations: Sequence[Operation], grown: Sequence[GrowOnly]) -> Sequence[Loss]:
     if not any(it.lost or it.missing for it in grown):
-        return ()
-    others = having(_changes(operations), "key", [it.key for it in grown], not_=True)
+        return (), vanished
+    others = having(_acknowledged(history), "key", [it.key for it in grown], not_=True)
     acknowledged = sum(len(distinct(it, "written")) for it in by_key(others).values())
     acknowledged += sum(len(it.acknowledged) + it.others for it in grown)
-    return elements.losses(grown, acknowledged)
+    return elements.losses(grown, acknowledged), vanished
 
 
-def _of_counters(operations: Sequence[Operation], suspects: Sequence[Operation]) -> Sequence[Loss]:
-    def fits(it: Operation) -> bool:
-        if it.call.f == "read":
-            return not isinstance(it.result, tuple)
-        return it.call.f in counters.ADDS and type(it.call.value) is int
-
-    if not all(map(fits, samples(operations))):
-        return ()
-    return counters.losses(by_key(suspects), len(_changes(operations)))
+def _of_lists(history: History, suspects: Sequence[Operation], budget: Budget) -> Found:
+    """A list that is read as one text does not show its elements."""
+    reads = (it for it in samples(successful(history.operations)) if it.call.function.reads)
+    are_lists = all(isinstance(it.result, tuple | None) for it in reads)
+    return _of_elements("append", history, suspects if are_lists else (), budget)
 
 
-def _of_queues(operations: Sequence[Operation]) -> Sequence[Loss]:
-    if not _calls_only(operations, queues.FUNCTIONS):
-        return ()
-    endings = [queues.ending(*item) for item in by_key(operations).items()]
+def _of_counters(history: History, suspects: Sequence[Operation], _budget: Budget) -> Found:
+    adds = (it.call for it in samples(history.operations) if it.call.function.changes)
+    if any(type(it.value) is not int for it in adds):
+        return (), ()
+    return counters.losses(by_key(suspects), len(_acknowledged(history))), ()
+
+
+def _of_queues(history: History, _suspects: Sequence[Operation], _budget: Budget) -> Found:
+    endings = [queues.ending(*item) for item in by_key(history.operations).items()]
     flows = [it for it in endings if not isinstance(it, str)]
-    return queues.losses(flows, len(_changes(operations))) if len(flows) == len(endings) else ()
+    return queues.losses(
+        flows if len(flows) == len(endings) else (), len(_acknowledged(history))
+    ), ()
+
+
+_CHECKS: Mapping[str, tuple[frozenset[str], LossCheck]] = {
+    "register": (writes.FUNCTIONS, _of_registers),
+    "set": (frozenset({"add", "read"}), partial(_of_elements, "add")),
+    "append": (frozenset({"append", "read"}), _of_lists),
+    "counter": (counters.FUNCTIONS, _of_counters),
+    "queue": (queues.FUNCTIONS, _of_queues),
+    "bank": (banks.FUNCTIONS, lambda history, _, budget: banks.flaws(history.operations, budget)),
+}
+"""The loss checks by name, each with the functions that it knows."""

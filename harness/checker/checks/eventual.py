@@ -18,7 +18,7 @@ from harness.checker.models.registry import parse_model
 from harness.core import findings
 from harness.core.columns import by_key
 from harness.core.errors import UsageError
-from harness.core.operations import FIRST_FINAL, OR_PEER, Operation, Outcome
+from harness.core.operations import FIRST_FINAL, OR_PEER, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.replicas import SETTLED_NS, Copy, copies, difference_words, differences
 from harness.core.units import show_ms
@@ -56,7 +56,7 @@ class EventualCheck:
                 "after all writes and faults, and then read each key from every node"
             )
         scope = f"the last reads of {counted(compared, 'key')}"
-        return result_of(self.name, iter(found), scope, doubt, {"keys": compared})
+        return result_of(self.name, found, scope, doubt, {"keys": compared})
 
 
 def _flaws(
@@ -72,19 +72,23 @@ def _flaws(
     kept: list[Operation] = []
     for key, some in by_key(history.operations).items():
         if key in agreed:
-            changes = [it for it in some if it.call.f not in writes.READS]
+            changes = [it for it in some if it.call.f not in PLAIN_READS]
             kept += _binding(changes, some, agreed[key][0].value) if are_registers else changes
             reads = (it.read for it in agreed[key])
             kept += (replace(it, process=FIRST_FINAL + it.process % FIRST_FINAL) for it in reads)
     kept.sort(key=lambda it: (it.start, it.index))
-    checker = writes.WritesCheck() if are_registers else _of_additions(evidence)
+    if are_registers:
+        yield from result_of("", (), "", None, {}, writes.losses(writes.endings(kept))).anomalies
+        return
     ending = replace(evidence, history=replace(history, operations=kept))
     # These checks are linear. If they gave up, a loss would look like a pass.
-    yield from checker.check(ending, replace(limits, time_s=inf, until=inf)).anomalies
+    yield from (
+        _of_additions(evidence).check(ending, replace(limits, time_s=inf, until=inf)).anomalies
+    )
 
 
 def _are_registers(evidence: Evidence) -> bool:
-    return evidence.history.called().keys() <= writes.READS | writes.WRITES
+    return evidence.history.called().keys() <= writes.FUNCTIONS
 
 
 def _of_additions(evidence: Evidence) -> Checker:
@@ -112,7 +116,7 @@ def _binding(
     if not sources:
         return [*changes]
     known: dict[str | None, int] = {}
-    reads = (it for it in operations if it.call.f in writes.READS and it.result == final)
+    reads = (it for it in operations if it.call.f in PLAIN_READS and it.result == final)
     # If the value has several sources, a read does not show which one the node knew.
     for it in (*sources, *(reads if len(sources) == 1 and final is not None else ())):
         if it.outcome is Outcome.OK and it.end is not None and OR_PEER not in (it.node or ""):
@@ -132,7 +136,7 @@ def _invented(evidence: Evidence) -> Iterator[Anomaly]:
         for it in some:
             if it.call.f in writes.WRITES and it.outcome is not Outcome.FAIL:
                 begun.setdefault(writes.written_value(it), it.start)
-        reads = (it for it in some if it.call.f in writes.READS and it.outcome is Outcome.OK)
+        reads = (it for it in some if it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
         wrong = [it for it in reads if begun.get(writes.read_value(it), inf) > (it.end or 0)]
         if wrong and model.initial_states is not None and wrong[0].result not in begun:
             wrong = [it for it in wrong if it.result != wrong[0].result]

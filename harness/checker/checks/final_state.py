@@ -12,17 +12,16 @@ from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.checker.checks import banks, endings
-from harness.checker.checks.dirty_reads import DirtyReadCheck
-from harness.checker.checks.linearizability import check
+from harness.checker.checks import endings
+from harness.checker.checks.linearizability import check, with_violations
 from harness.checker.checks.losses import KINDS, LOAD_READS, READ_BACK
 from harness.checker.checks.stale_reads import delays
-from harness.checker.checks.writes import READS, WRITES, WritesCheck
-from harness.checker.models.registry import ANY, MODELS
+from harness.checker.checks.writes import WRITES
+from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
 from harness.core.columns import by_key
-from harness.core.operations import FIRST_FINAL, History, Operation, Outcome
-from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.operations import FIRST_FINAL, PLAIN_READS, History, Operation, Outcome
+from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult, Verdict
@@ -32,19 +31,6 @@ COUNTING_S = 5.0
 
 PAUSE = 10
 """A pause is long if it takes this many times as long as everything before it."""
-
-_COUNTED = {f"{name}{options}" for name in MODELS for options in ("", f":initial={ANY}")}
-"""The models for which losses are counted.
-
-Models with other options are left out, because an option may change what a read of nil means.
-"""
-
-_COUNTING: tuple[tuple[Checker, frozenset[str]], ...] = (
-    (WritesCheck(), WRITES | READS),
-    (DirtyReadCheck(), WRITES | READS),
-    (banks.BankCheck(), banks.FUNCTIONS),
-)
-"""The checks that count losses of registers and banks, each with the functions that it supports."""
 
 _AT_THE_END = {
     findings.STALE_READ: findings.LOST_WRITE,
@@ -81,7 +67,8 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
         return counted if found else [*counted, _by_model(part, limits)]
 
     results = checked(proven)
-    result = _with_anomalies(result, _first(results, kinds))
+    if anomalies := (*_first(results, kinds), *result.anomalies):
+        return with_violations(result, anomalies)
     if result.verdict is not Verdict.VALID:
         return result
     for other in results + checked({it.call.key for it in operations if it.final} - proven):
@@ -105,26 +92,14 @@ def _first(results: Sequence[CheckResult], kinds: Set[str]) -> Sequence[Anomaly]
     return [*first.values()]
 
 
-def _with_anomalies(result: CheckResult, losses: Sequence[Anomaly]) -> CheckResult:
-    """Adds losses to a result, before its other anomalies."""
-    anomalies = (*losses, *result.anomalies)
-    if not anomalies:
-        return result
-    reason = anomalies[0].sentence
-    return replace(result, verdict=Verdict.INVALID, reason=reason, anomalies=anomalies, limit=None)
-
-
 def _counted(
     evidence: Evidence, limits: Limits, keys: Collection[Value] | None = None
 ) -> Iterator[CheckResult]:
-    if evidence.model not in _COUNTED:
-        return
-    called = evidence.history.called().keys()
-    for checker, functions in _COUNTING:
-        if called <= functions:
-            yield checker.check(evidence, limits)
-    if not called <= READS | WRITES:
-        yield from endings.checked(evidence.history, keys, limits)
+    """Runs the loss checks of the model, unless an option may change what a read of nil means."""
+    model = (evidence.model or "").removesuffix(f":initial={ANY}")
+    return endings.checked(
+        () if ":" in model else loss_checks(model), evidence.history, keys, limits
+    )
 
 
 def _by_model(evidence: Evidence, limits: Limits) -> CheckResult:
@@ -132,14 +107,14 @@ def _by_model(evidence: Evidence, limits: Limits) -> CheckResult:
     history = evidence.history
     answers: dict[Value, set[Value]] = {}
     for it in history.operations:
-        if it.final and it.call.f in READS and it.outcome is Outcome.OK:
+        if it.final and it.call.f in PLAIN_READS and it.outcome is Outcome.OK:
             answers.setdefault(it.call.key, set()).add(it.result)
     kept = [
         it
         for it in history.operations
         if len(answers.get(it.call.key, ())) == 1
         and it.outcome is not Outcome.FAIL
-        and (it.final or it.call.f not in READS)
+        and (it.final or it.call.f not in PLAIN_READS)
     ]
     assert evidence.model is not None
     found = check(
@@ -206,7 +181,7 @@ def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]
     Such a history may have ended before the nodes had the last writes. If clients read all the
     time, their last reads may also be a second behind, or half the duration of a shorter history.
     """
-    if any(it.call.f not in READS | WRITES for it in operations):
+    if any(it.call.f not in PLAIN_READS | WRITES for it in operations):
         return set()
     behind: dict[Value, int] = {}
     usual = -1
@@ -215,7 +190,7 @@ def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]
         written = max((it.end or it.start for it in some if it.call.f in WRITES), default=0)
         usual = max(usual, *(-1 if it.final else found.get(it.index, -1) for it in some))
         behind[key] = max(found.get(it.index, it.start - written) if it.final else 0 for it in some)
-    if timed and sum(it.call.f in READS and not it.final for it in operations) >= LOAD_READS:
+    if timed and sum(it.call.f in PLAIN_READS and not it.final for it in operations) >= LOAD_READS:
         usual = max(usual, min(SECOND, (operations[-1].start - operations[0].start) // 2))
     return {key for key, delay in behind.items() if delay <= usual}
 
@@ -223,4 +198,4 @@ def _usual_delays(operations: Sequence[Operation], *, timed: bool) -> set[Value]
 def _observes(operation: Operation) -> bool:
     """Whether an operation changes nothing: a read, or a dequeue that found nothing."""
     empty = operation.outcome is Outcome.OK and operation.result is None
-    return operation.call.f in READS or (operation.call.f == "dequeue" and empty)
+    return operation.call.f in PLAIN_READS or (operation.call.f == "dequeue" and empty)

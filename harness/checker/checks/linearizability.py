@@ -6,11 +6,11 @@ import functools
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal, TypeAlias, cast
+from typing import TYPE_CHECKING, Literal, TypeAlias, TypeVar, cast
 
 from harness.checker.checks.results import counted, in_key, listed
 from harness.checker.checks.stale_reads import delays
-from harness.checker.checks.writes import READS, ending, losses
+from harness.checker.checks.writes import ending, losses
 from harness.checker.explain.violation import Violation
 from harness.checker.models.model import Action, Model, State
 from harness.checker.models.registry import parse_model
@@ -22,7 +22,7 @@ from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.extras import Extras
 from harness.core.findings import INVENTED, LOST_WRITE, STALE_READ, Severity, finding
-from harness.core.operations import History, Operation, Outcome
+from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value, show
 from harness.core.verdict import (
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Judged", "Linearizability", "check", "judge", "judge_all"]
 
+Result = TypeVar("Result", bound=CheckResult)
 When: TypeAlias = Literal["always", "unless lost", "never"]
 
 IN_FULL = 3
@@ -187,7 +188,7 @@ def check(  # noqa: C901
         and keys
         and (lost := extras.attempt("list of losses", lambda: losses(keys), ()))
     ):
-        result = _with_violations(result, (*lost, *anomalies))
+        result = with_violations(result, (*lost, *anomalies))
     if levels == "unless lost" and promise == LINEARIZABLE and lost_or_wrong(result.anomalies):
         levels = "never"
     weaker = bool(anomalies) and levels != "never"
@@ -234,7 +235,7 @@ def _with_invented(result: Linearizability, anomalies: Sequence[Anomaly]) -> Lin
     invented = [it for it in anomalies if it.kind in INVENTED]
     named = {it.key for it in invented}
     others = (it for it in result.anomalies if it.key not in named)
-    return _with_violations(result, (*invented, *others)) if invented else result
+    return with_violations(result, (*invented, *others)) if invented else result
 
 
 def _explained(
@@ -267,7 +268,8 @@ def _unexplained(judged: Sequence[Judged]) -> tuple[Anomaly, ...]:
     )
 
 
-def _with_violations(result: Linearizability, anomalies: tuple[Anomaly, ...]) -> Linearizability:
+def with_violations(result: Result, anomalies: tuple[Anomaly, ...]) -> Result:
+    """The result as a violation with these anomalies."""
     reason = anomalies[0].sentence
     return replace(result, verdict=Verdict.INVALID, reason=reason, anomalies=anomalies, limit=None)
 
@@ -336,7 +338,7 @@ def explaining(limits: Limits) -> Limits:
 
 
 def _is_answered_read(operation: Operation) -> bool:
-    return operation.call.f in READS and operation.outcome is Outcome.OK
+    return operation.call.f in PLAIN_READS and operation.outcome is Outcome.OK
 
 
 def _is_answered(action: Action | None) -> bool:
@@ -350,7 +352,7 @@ def _stale_reads(judged: Sequence[Judged], model: Model) -> Mapping[int, int]:
     """
     found: dict[int, int] = {}
     for item in judged:
-        if item.culprit is not None and item.culprit.call.f in READS:
+        if item.culprit is not None and item.culprit.call.f in PLAIN_READS:
             stale = dict(delays(item.operations))
             # In some models, a read of nil proves nothing.
             reads = having(item.operations, "index", stale.keys())

@@ -56,6 +56,7 @@ class LockCheck:
     """Finds locks with two holders, and fencing tokens that were given twice or do not grow."""
 
     name = "lock"
+    description = "A lock has one holder at a time, and each gets a higher token than the last."
 
     def wrong(self, key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
         """The violations of one lock."""
@@ -91,6 +92,7 @@ class LeaseCheck(LockCheck):
     """Checks only the fencing tokens, because a lease may expire while a client holds it."""
 
     name = "lease"
+    description = "Each holder of a lock gets a higher token than the last."
 
     def wrong(self, key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
         """The violations of one lease."""

@@ -104,6 +104,7 @@ class QueueCheck:
     """Finds lost, duplicate and phantom elements of queues."""
 
     name = "queue"
+    description = "Dequeues return each acknowledged element once, and only enqueued ones."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The time is linear in the number of operations."""

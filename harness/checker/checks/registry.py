@@ -34,6 +34,7 @@ class FinalReadsOnly:
     """Runs another check, ``of``, but ignores all reads except the final ones."""
 
     of: Checker
+    description: str
 
     @property
     def name(self) -> str:
@@ -61,8 +62,10 @@ _ALL: tuple[Checker, ...] = (
     BankCheck(),
     UniqueIdsCheck(),
     EchoCheck(),
-    FinalReadsOnly(SetCheck()),
-    FinalReadsOnly(CounterCheck()),
+    FinalReadsOnly(SetCheck(), "The final reads have all acknowledged and only added elements."),
+    FinalReadsOnly(
+        CounterCheck(), "The final reads count all acknowledged and only real additions."
+    ),
     QuorumCheck(),
     AvailabilityCheck(),
     RevisionCheck(),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 
 from harness.checker.checks.losses import Loss
@@ -75,7 +75,7 @@ def sentence_of(operation: Operation) -> str:
 
 def result_of(
     checker: str,
-    found: Iterator[Anomaly],
+    found: Iterable[Anomaly],
     scope: str,
     unknown: str | None,
     figures: Mapping[str, Value],

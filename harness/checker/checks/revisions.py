@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.core import findings
 from harness.core.columns import Columns, by_key, of_form
-from harness.core.operations import CHANGES, Operation, Outcome
+from harness.core.operations import CHANGES, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.steps import changed_keys
 from harness.core.transactions import TXN
@@ -32,6 +32,7 @@ class RevisionCheck:
     """
 
     name = "order-hints"
+    description = "The revisions in the answers agree with the order of the operations."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in O(n log n) for n operations."""
@@ -74,7 +75,7 @@ def _contradictions(operations: Sequence[Operation]) -> Iterator[Anomaly]:
         if operation.call.f in ("write", "put"):
             writers.setdefault(operation.call.value, []).append(operation)
     for read in operations:
-        written = writers.get(read.result, ()) if read.call.f in ("read", "get") else ()
+        written = writers.get(read.result, ()) if read.call.f in PLAIN_READS else ()
         if len(written) != 1 or None in (read.position, written[0].position):
             continue  # if a value was written twice, it is not known which write was read
         (writer,) = written

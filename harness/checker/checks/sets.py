@@ -35,6 +35,7 @@ class SetCheck(GrowOnlyCheck):
     """Finds lost, stale, duplicate and phantom elements of sets that only grow."""
 
     name = "set"
+    description = "A read returns all elements acknowledged before it, and only added ones."
     adds = "add"
 
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:  # noqa: ARG002

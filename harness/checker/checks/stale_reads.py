@@ -13,9 +13,9 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 from typing import cast
 
-from harness.checker.checks.writes import READS, WRITES, read_value, written_value
+from harness.checker.checks.writes import WRITES, read_value, written_value
 from harness.core.columns import Columns, of_form, samples
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value
 
 
@@ -24,11 +24,13 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
 
     ``operations`` are those of one key. The result is empty if this is not a register.
     """
-    if not all(it.call.f in READS | WRITES for it in samples(operations)):
+    if not all(it.call.f in PLAIN_READS | WRITES for it in samples(operations)):
         return {}
     writes = of_form(operations, lambda it: it.call.f in WRITES and it.outcome is not Outcome.FAIL)
     if isinstance(writes, Columns):
-        reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
+        reads = of_form(
+            operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK
+        )
         return dict(cast("Columns", reads).rows.delays(writes.rows))
     times = Counter(map(written_value, writes))
     there: dict[Value, int] = {} if None in times else {None: -1}
@@ -36,7 +38,7 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
     for it in operations:
         if it.outcome is not Outcome.OK or it.end is None:
             continue
-        value = read_value(it) if it.call.f in READS else written_value(it)
+        value = read_value(it) if it.call.f in PLAIN_READS else written_value(it)
         if times[value] == 1:
             there[value] = min(there.get(value, it.end), it.end)
     done = sorted((it.start, it.end) for it in writes if it.end is not None)
@@ -45,7 +47,7 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
     """When the first of the writes from here on was acknowledged."""
     found = {}
     for it in operations:
-        if it.call.f in READS and it.outcome is Outcome.OK and read_value(it) in there:
+        if it.call.f in PLAIN_READS and it.outcome is Outcome.OK and read_value(it) in there:
             later = bisect_right(starts, there[read_value(it)])
             if later < len(done) and earliest[later] < it.start:
                 found[it.index] = it.start - earliest[later]

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from harness.checker.checks.results import anomaly, counted, of_key, result_of
 from harness.core import findings
-from harness.core.operations import READS, History, Operation
+from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult
@@ -20,6 +20,7 @@ class SumCheck:
     """Finds numbers in :attr:`History.sums` that were returned twice, or that go back."""
 
     name = "sums"
+    description = "Each increment of a counter returns a higher number than the ones before it."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in O(n log n) for n operations."""
@@ -36,7 +37,7 @@ def comparable(history: History) -> list[list[Operation]]:
     """
     keys: dict[Value, list[Operation]] = {}
     for it in history.operations if history.sums else ():
-        if it.call.f not in READS:
+        if it.call.function.changes:
             keys.setdefault(it.call.key, []).append(it)
     found = []
     for changes in keys.values():

@@ -18,6 +18,7 @@ class UniqueIdsCheck:
     """Finds ids that were given out twice."""
 
     name = "unique-ids"
+    description = "No id is given out twice."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The time is linear in the number of operations."""

@@ -23,7 +23,7 @@ from typing import NamedTuple
 from harness.checker.checks.conditions import ignored_conditions
 from harness.checker.checks.results import anomaly, counted, in_key, of_key, result_of
 from harness.core import findings
-from harness.core.operations import Operation, Outcome, Versions
+from harness.core.operations import PLAIN_READS, Operation, Outcome, Versions
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
@@ -31,7 +31,6 @@ from harness.core.verdict import Anomaly, CheckResult
 UNCLEAR = "unclear_conditions"
 """The figure with the number of conditions that could not be compared with the answers."""
 
-_READS = frozenset({"read", "get"})
 _WRITES = frozenset({"write", "put", "cas"})
 
 
@@ -47,6 +46,7 @@ class VersionCheck:
     """Finds versions that contradict each other or real time, in :attr:`History.versions`."""
 
     name = "versions"
+    description = "The version of an object changes with each new value, and never goes back."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in O(n log n) for n operations."""
@@ -88,7 +88,7 @@ def _contradictions(
 
 
 def _value(operation: Operation) -> Value:
-    value = operation.result if operation.call.f in _READS else operation.call.value
+    value = operation.result if operation.call.f in PLAIN_READS else operation.call.value
     return value[-1] if operation.call.f == "cas" and isinstance(value, tuple) else value
 
 
@@ -102,7 +102,7 @@ def _between_deletes(operations: Sequence[Operation]) -> list[list[Operation]]:
     ended = sorted(inf if it.end is None else it.end for it in deletes)
     periods: dict[int, list[Operation]] = {}
     for it in operations:
-        if it.end is not None and it.call.f in _READS | _WRITES:
+        if it.end is not None and it.call.f in PLAIN_READS | _WRITES:
             before = bisect_left(ended, it.start)
             if before == bisect_right(started, it.end):
                 periods.setdefault(before, []).append(it)

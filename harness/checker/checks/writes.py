@@ -14,40 +14,23 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from harness.checker.checks.losses import Loss, last_reads, node_of, summed
-from harness.checker.checks.results import anomaly, counted, of_key, result_of
+from harness.checker.checks.results import anomaly, of_key
 from harness.core import findings
 from harness.core.columns import between, by_key, distinct, having, of_form, samples
-from harness.core.operations import Operation, Outcome, written
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, show
-from harness.core.verdict import CheckResult, Verdict
 
-READS = frozenset({"read", "get"})
 WRITES = frozenset({"write", "put", "cas", "delete"})
+FUNCTIONS = PLAIN_READS | WRITES
+"""The functions of the models of registers and maps."""
 SHORT = 400
 """For up to this number of operations, selecting some of them saves no time."""
 
 
-class WritesCheck:
-    """Counts the keys whose last acknowledged write is lost.
-
-    If the linearizability check finds a violation, its result also reports this number. Users
-    cannot select this check, because the last writes alone prove little about a history.
-    """
-
-    name = "last-writes"
-
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
-        """Runs the check, in linear time. The verdict is unknown if there are no final reads."""
-        operations = evidence.history.operations
-        if not any(it.final for it in samples(operations)):
-            return CheckResult(self.name, Verdict.UNKNOWN, "there are no final reads")
-        keys = endings(operations)
-        return result_of(self.name, iter(()), counted(len(keys), "key"), None, {}, losses(keys))
-
-
 def endings(operations: Sequence[Operation]) -> Mapping[Value, Sequence[Operation]]:
-    """The :func:`ending` of each key."""
+    """The :func:`ending` of each key. Empty if there are no final reads."""
+    if not any(it.final for it in samples(operations)):
+        return {}
     return {key: ending(some) for key, some in by_key(operations).items()}
 
 
@@ -67,7 +50,7 @@ def ending(operations: Sequence[Operation], most: int = 2**62) -> Sequence[Opera
     unsure = {*unanswered[-most:], *having(unanswered, "written", seen)[-most:]}
     values = {*map(written, unsure)}
     writers = distinct(having(done, "written", seen | values), "written")
-    reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
+    reads = of_form(operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
     dirty = having(reads, "result", values - {*map(written, writers)})
     found = {*done[-1:], *late[-most:], *unsure, *writers, *dirty[-most:]}
     return sorted(found, key=lambda it: (it.start, it.index))
@@ -79,7 +62,7 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
     changed = 0
     for key, operations in keys.items():
         writes = [it for it in operations if it.call.f in WRITES]
-        reads = [it for it in operations if it.call.f in READS and it.outcome is Outcome.OK]
+        reads = [it for it in operations if it.call.f in PLAIN_READS and it.outcome is Outcome.OK]
         final = [it for it in last_reads(reads, writes) if it.final]
         acknowledged = [it for it in writes if it.outcome is Outcome.OK]
         if not final or not acknowledged:

@@ -11,10 +11,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
-from harness.checker.checks.writes import READS, WRITES, ending
+from harness.checker.checks.writes import WRITES, ending
 from harness.checker.models.model import Model
 from harness.core.columns import between, distinct, having, of_form, samples
-from harness.core.operations import Operation, Outcome, written
+from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value
 
 NEAR = 100
@@ -56,7 +56,7 @@ def excerpt(operations: Sequence[Operation], culprit: Operation, model: Model) -
     kind = model.builtin and model.builtin.kind
     if len(operations) <= LONG or kind not in ("register", "kv") or culprit.end is None:
         return None
-    if any(it.call.f not in READS | WRITES for it in samples(operations)):
+    if any(it.call.f not in PLAIN_READS | WRITES for it in samples(operations)):
         return None
     calls = of_form(operations, lambda it: it.call.f in WRITES)
     done = of_form(calls, lambda it: it.outcome is Outcome.OK)
@@ -129,7 +129,7 @@ def _still_open(
     if not old:
         return [], True
     values = Counter(map(written, old))
-    reads = of_form(operations, lambda it: it.call.f in READS and it.outcome is Outcome.OK)
+    reads = of_form(operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
     earlier = having(between(reads, "start", high=cut), "result", values)
     seen = {it.result for it in distinct(earlier, "result")}
     repeated = {written(it) for it in distinct(having(done, "written", seen), "written")}

@@ -6,11 +6,10 @@ from collections.abc import Sequence
 
 from harness.checker.checks.losses import KINDS
 from harness.checker.checks.results import counted, stale_words
-from harness.checker.checks.writes import READS
 from harness.core.columns import samples
 from harness.core.findings import STALE_READ, Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
-from harness.core.operations import History, Outcome
+from harness.core.operations import PLAIN_READS, History, Outcome
 from harness.core.verdict import LEVELS, CheckResult, Verdict, gravest
 
 _OPENING = {"A", "After", "At", "In", "No", "On", "Process", "Processes", "The", "Two"}
@@ -62,4 +61,4 @@ def headline(name: str, results: Sequence[CheckResult], history: History) -> str
 def _looked_for_losses(history: History) -> bool:
     """Whether there were final reads, and all of them succeeded."""
     last = [it for it in samples(history.operations) if it.final]
-    return bool(last) and all(it.outcome is Outcome.OK and it.call.f in READS for it in last)
+    return bool(last) and all(it.outcome is Outcome.OK and it.call.f in PLAIN_READS for it in last)

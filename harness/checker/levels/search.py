@@ -16,8 +16,8 @@ the first one is continued. Two rules make the search shorter.
 from __future__ import annotations
 
 from harness.checker.levels.precedences import precedences
-from harness.checker.levels.version_graph import REGISTER, VersionGraph
-from harness.checker.models.model import Kind
+from harness.checker.levels.version_graph import VersionGraph
+from harness.checker.models.model import REGISTER, Kind
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem
 

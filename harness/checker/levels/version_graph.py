@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import SESSION, precedences, precedes
-from harness.checker.models.model import Kind
+from harness.checker.models.model import REGISTER, Kind
 from harness.checker.search.problem import Problem
 
 INITIAL = -1
@@ -30,9 +30,6 @@ REPLACED, REPLACED_TWICE, AT_FIRST, UNWRITTEN = (
     "at first",
     "unwritten",
 )
-
-REGISTER = frozenset({Kind.IDLE, Kind.READ, Kind.READ_OTHER, Kind.WRITE, Kind.CAS})
-"""The kinds of actions that a register has."""
 
 
 class Because(NamedTuple):

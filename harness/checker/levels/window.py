@@ -13,12 +13,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from harness.checker.checks.writes import READS
 from harness.checker.models.model import Kind, Model
 from harness.checker.search.limits import Budget
 from harness.checker.search.objects import judge_all
 from harness.core.columns import FOREVER, between, distinct, having, of_form
-from harness.core.operations import History, Operation, Outcome
+from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits
 
 LONG = 30_000
@@ -88,4 +87,4 @@ def _within(
 
 
 def _changes_nothing(operation: Operation) -> bool:
-    return operation.call.f in READS or operation.outcome is Outcome.FAIL
+    return operation.call.f in PLAIN_READS or operation.outcome is Outcome.FAIL

@@ -9,14 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar, cast
+from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
-from harness.core.operations import MISMATCH, Call, Operation, Outcome
+from harness.core.operations import BUILT_IN, MISMATCH, Call, Operation, Outcome
 from harness.core.values import Value, show
-
-if TYPE_CHECKING:
-    from harness.checker.search.monitors.intervals import Decide
-    from harness.checker.search.problem import Problem
 
 State: TypeAlias = Hashable
 """The state of an object at one moment. Equal states must behave equally."""
@@ -99,6 +95,10 @@ class Kind(IntEnum):
     """Anything else: ``step`` decides whether it is allowed and what the new state is."""
 
 
+REGISTER = frozenset({Kind.IDLE, Kind.READ, Kind.READ_OTHER, Kind.WRITE, Kind.CAS})
+"""The kinds of actions that a register has."""
+
+
 class Shape(NamedTuple):
     """What a model declares about one action, so that the search is faster.
 
@@ -140,7 +140,7 @@ def action_of(
     """Converts an operation to an action, in the way that fits most models.
 
     An unanswered operation also becomes an action. It may take effect at any time after its call,
-    or never.
+    or never. An unanswered read that a workload defines is left out, so ``step`` never sees it.
 
     A failed operation had no effect, so the result is None. There is one exception: a
     compare-and-set that failed *because of the current value* observed the state, so it becomes an
@@ -151,7 +151,7 @@ def action_of(
     match operation.outcome:
         case Outcome.OK:
             return Action(call.f, call.value, Outcome.OK, operation.result)
-        case Outcome.INFO:
+        case Outcome.INFO if call.f in BUILT_IN or call.function.changes:
             return Action(call.f, call.value, Outcome.INFO)
         case Outcome.FAIL if (any_function or call.f == "cas") and operation.error in mismatches:
             return Action(call.f, call.value, Outcome.FAIL)
@@ -267,7 +267,7 @@ class Model(_MaybeBuiltIn):
     traffic: Callable[[Action], Traffic] = no_traffic
     restrict: Callable[[Operation, Set[Value]], Operation] | None = None
     answer: Callable[[State], Sequence[str]] | None = None
-    monitor: Callable[[Problem], Decide | None] | None = None
+    monitor: Callable[[Any], Callable[[int], list[int] | None] | None] | None = None
     initial_states: Callable[[Sequence[Operation]], Iterator[Model]] | None = None
 
 

@@ -31,11 +31,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A model that users can choose: its description, its options in words, and its factory."""
+    """A model that users can choose: its description, its options in words, and its factory.
+
+    ``losses`` names its loss checks (:mod:`harness.checker.checks.endings`). A model that unites
+    the functions of two objects has both checks.
+    """
 
     words: str
     options: Mapping[str, str]
     make: Callable[[str, Options], Model]
+    losses: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,12 +197,14 @@ MODELS: Mapping[str, Entry] = {
     "register": Entry(
         "one register for each key: read, write",
         _INITIAL | _RULES,
-        lambda name, options: _register(name, options, cas=False),
+        partial(_register, cas=False),
+        ("register",),
     ),
     "cas-register": Entry(
         "a register with compare-and-set for each key: read, write, cas",
         _INITIAL | _RULES,
-        lambda name, options: _register(name, options, cas=True),
+        partial(_register, cas=True),
+        ("register",),
     ),
     "multi-register": Entry(
         "named registers, read and written by transactions: txn",
@@ -210,32 +217,38 @@ MODELS: Mapping[str, Entry] = {
         lambda name, options: _with_initial(
             options, partial(registers.key_value, name, mismatches=_mismatches(options)), None
         ),
+        ("register", "append"),
     ),
     "kv-append": Entry(
         "a list for each key: append, put, read (or get, also as concatenated text)",
         _INITIAL,
         _list,
+        ("register", "append"),
     ),
-    "set": Entry("a set that only grows, for each key: add, read", _INITIAL, _set),
+    "set": Entry("a set that only grows, for each key: add, read", _INITIAL, _set, ("set",)),
     "counter": Entry(
         "a number for each key: add (increment, inc), read",
         {"initial": "the initial value (default: 0); any: unknown"},
         _counter,
+        ("counter",),
     ),
     "number": Entry(
         "a number for each key: read, write, delete, cas, add (increment, inc)",
         {"initial": "the initial value (default: 0); any: unknown"},
         _number,
+        ("register", "counter"),
     ),
     "fifo-queue": Entry(
         "a queue for each key: enqueue, dequeue (nil: it was empty)",
         {},
         lambda name, _: structures.fifo_queue(name),
+        ("queue",),
     ),
     "unordered-queue": Entry(
         "a queue without order for each key: enqueue, dequeue (nil: it was empty)",
         _INITIAL,
         _unordered_queue,
+        ("queue",),
     ),
     "mutex": Entry(
         "a lock for each key: acquire, release",
@@ -263,9 +276,22 @@ MODELS: Mapping[str, Entry] = {
         _semaphore,
     ),
     "bank": Entry(
-        "accounts for each key: open, transfer, snapshot", {}, lambda name, _: services.bank(name)
+        "accounts for each key: open, transfer, snapshot",
+        {},
+        lambda name, _: services.bank(name),
+        ("bank",),
     ),
 }
+
+
+PLUGGED: dict[str, Model] = {}
+"""Models from files of the user, by name. They cannot replace a built-in model."""
+
+
+def loss_checks(model: str) -> tuple[str, ...]:
+    """The names of the loss checks for a model string."""
+    entry = MODELS.get(model.partition(":")[0])
+    return entry.losses if entry else ()
 
 
 def external() -> Mapping[str, EntryPoint]:
@@ -275,7 +301,7 @@ def external() -> Mapping[str, EntryPoint]:
 
 def known() -> list[str]:
     """The names of all models."""
-    return [*MODELS, *sorted(external())]
+    return [*MODELS, *sorted({*external(), *PLUGGED})]
 
 
 _NEXT_OPTION = re.compile(r",(?=\w+=)|,$")
@@ -306,11 +332,13 @@ def parse_model(text: str) -> Model:
 
 
 def _external(name: str, options: str) -> Model:
-    point = external().get(name)
-    if point is None:
+    if name not in known():
         raise UsageError(f"unknown model {name!r}; known: {', '.join(known())}")
     if options:
         raise UsageError(f"model {name} has no option {options!r}; it has: none")
+    if name in PLUGGED:
+        return PLUGGED[name]
+    point = external()[name]
     try:
         model = point.load()
     except Exception as error:  # an import can raise anything

@@ -19,21 +19,23 @@ import signal
 import sys
 import time
 from collections.abc import Collection
-from contextlib import suppress
+from contextlib import redirect_stdout, suppress
 from dataclasses import dataclass, field, replace
 from math import inf
 from pathlib import Path
 
 from harness.checker.live import LiveCheck, LiveVerdict
 from harness.checker.live_transactions import LiveTransactions
-from harness.checker.models.registry import parse_model
+from harness.checker.models.registry import MODELS, parse_model
 from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Complete, Invoke
 from harness.core.protocols import Limits, Workload
 from harness.core.run import Noticed
+from harness.core.transactions import TRANSACTION_MODELS
 from harness.engine.journal import Journal
 from harness.histories.tail import Tail
+from harness.store import load_run
 from harness.store.codec import parse, to_json
 
 LIMITS = Limits(time_s=5.0, memory_bytes=512 << 20)
@@ -238,11 +240,24 @@ def follow(history: Path, model: str, level: str = "") -> None:
                     due = inf
 
 
+def _load_plugins(folder: Path) -> None:
+    """Makes the models and the functions of a run known in this process."""
+    from harness.runs.plan.plugins import plug_in  # Most live checks start sooner without it.
+
+    plan = load_run(folder).plan
+    with redirect_stdout(sys.stderr):  # The standard output is for verdicts.
+        for file in plan.spec.plugins if plan else ():
+            plug_in(file)
+
+
 def main() -> None:
     """Runs the live check as a separate process."""
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     os.nice(NICE)
-    follow(Path(sys.argv[1]), *sys.argv[2:])
+    history, model = Path(sys.argv[1]), sys.argv[2]
+    if model.partition(":")[0] not in {*MODELS, *TRANSACTION_MODELS}:
+        _load_plugins(history.parent)
+    follow(history, *sys.argv[2:])
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from typing import Any
 
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError
-from harness.core.operations import ANSWERED, MISMATCH, OR_PEER, Call, Completion, Outcome
+from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
@@ -25,7 +25,7 @@ from harness.core.values import freeze, thaw
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import expand_client
 from harness.target.adapters.custom.steps import answered_steps
-from harness.target.adapters.custom.user_client import REFUSABLE, plain
+from harness.target.adapters.custom.user_client import plain
 
 LEADER = Call("leader", "leader")
 """Asks for the leader. It has a key, because a program that does not know it may expect one."""
@@ -117,9 +117,9 @@ class ProgramClient:
             case {"ok": value} if call.f == TXN:
                 steps = answered_steps(call, value, self._options.model, "the client's txn")
                 return Completion(Outcome.OK, steps, node=self._answering)
-            case {"ok": False} if call.f in REFUSABLE:
+            case {"ok": False} if call.function.refusable:
                 return Completion(Outcome.FAIL, error=MISMATCH, node=self._answering)
-            case {"ok": False} if call.f not in ANSWERED:
+            case {"ok": False} if not call.function.result:
                 return Completion(Outcome.INFO, error=f"{call.f} returned false")
             case {"ok": value}:
                 return Completion(Outcome.OK, plain(freeze(value), call.f), node=self._answering)

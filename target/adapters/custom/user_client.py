@@ -21,11 +21,19 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from keyword import iskeyword
 from socket import gaierror
 from typing import Any
 
 from harness.core.errors import Failed, UsageError
-from harness.core.operations import ANSWERED, MISMATCH, Call, Completion, Outcome
+from harness.core.operations import (
+    MISMATCH,
+    Call,
+    Completion,
+    Outcome,
+    function,
+    known_functions,
+)
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.values import Value, freeze, thaw
@@ -38,32 +46,28 @@ CLOSE_S = 1.0
 _WHOLE = re.compile(r"\s*(-?[0-9]+)(?:\.0*)?\s*")
 """Matches a whole number as stores and command lines print it, such as ``3`` or ``3.0``."""
 
-METHODS: Mapping[str, tuple[str, ...]] = {
-    "read": ("read", "get"),
-    "write": ("write", "put"),
-    **{
-        name: (name,)
-        for name in (
-            *("cas", "add", "append", "increment", "enqueue", "dequeue", "acquire", "release"),
-            *("generate", "open", "transfer", "snapshot"),
-        )
-    },
-    TXN: ("transaction",),
-}
-"""The possible method names for each function of a :class:`~harness.core.operations.Call`."""
+_METHODS = {"read": ("read", "get"), "write": ("write", "put"), TXN: ("transaction",)}
+"""The method names of the functions whose method need not have their name."""
 
-_ON_ONE_KEY = [name for f, names in METHODS.items() if f != TXN for name in names]
+_COMMON = frozenset({TXN, "delete", "inc"})
+"""Functions whose methods do not show that a class has operations on single keys."""
 
 MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError, UsageError)
 """Exceptions that come from a mistake in the user's class, not from the system."""
 
-REFUSABLE = frozenset({"cas", "acquire", "release", "transfer"})
-"""Functions that may return False if the current value does not allow the operation."""
+
+def _methods(f: str) -> tuple[str, ...]:
+    """The possible method names for a function."""
+    return _METHODS.get(f, (re.sub(r"\W", "_", f) + ("_" if iskeyword(f) else ""),))
+
+
+def _on_one_key() -> list[str]:
+    return [name for f in known_functions() if f not in _COMMON for name in _methods(f)]
 
 
 def has_operations(kind: type) -> bool:
     """Whether a class has a method for at least one operation on a single key."""
-    return any(hasattr(kind, name) for name in _ON_ONE_KEY)
+    return any(hasattr(kind, name) for name in _on_one_key())
 
 
 def has_only_transactions(kind: object) -> bool:
@@ -87,9 +91,9 @@ def functions_of(kind: type) -> frozenset[str]:
     Raises:
         UsageError: there are none.
     """
-    found = frozenset(f for f, names in METHODS.items() if any(hasattr(kind, it) for it in names))
+    found = frozenset(f for f in known_functions() if any(hasattr(kind, it) for it in _methods(f)))
     if not found:
-        known = ", ".join([*(names[0] for names in METHODS.values()), "connect"])
+        known = ", ".join([*(_methods(f)[0] for f in known_functions()), "connect"])
         raise UsageError(f"client {kind.__name__} has no operation (it may have: {known})")
     return found
 
@@ -167,22 +171,22 @@ class UserClient:
 
     def _answered(self, call: Call, answer: Any) -> Completion:
         self.answered = True
-        name = self._node.answering
+        name, called = self._node.answering, call.function
         position = self._instance.position if self._instance is not None else None
         if call.f == TXN:
             who = f"client {self._kind.__name__}: transaction"
             steps = answered_steps(call, answer, self._model, who)
             return Completion(Outcome.OK, steps, node=name, position=position)
-        if call.f in REFUSABLE and (answer is False or (call.f == "acquire" and answer is None)):
+        if called.refusable and (answer is False or (call.f == "acquire" and answer is None)):
             return Completion(Outcome.FAIL, error=MISMATCH, node=name)
         if call.f == "acquire" and answer is True:
             raise UsageError(
                 f"client {self._kind.__name__}: acquire returned True: return the token of the lock"
             )
-        if call.f in REFUSABLE - ANSWERED and _is_zero(answer):
+        if called.refusable and not called.result and _is_zero(answer):
             words = f"{call.f} returned {answer!r}, which may mean a refusal: return True or False"
             return Completion(Outcome.INFO, error=words, node=name)
-        if call.f not in ANSWERED:
+        if not called.result:
             if answer is False:
                 return Completion(Outcome.INFO, error=f"{call.f} returned False", node=name)
             return Completion(Outcome.OK, node=name, position=position)
@@ -229,7 +233,7 @@ class Instance:
 
     async def call(self, call: Call, pauses: Pauses) -> Any:
         """Calls the method that belongs to the function of ``call``."""
-        name = next(it for it in METHODS[call.f] if hasattr(self._object, it))
+        name = next(it for it in _methods(call.f) if hasattr(self._object, it))
         if self.position is not None:
             self._object.position = None  # remove the previous call's
         given = [Steps(call, pauses)] if call.f == TXN else arguments(call)
@@ -354,7 +358,7 @@ def arguments(call: Call) -> tuple[object, ...]:
     """The arguments for the method of a call. The key is the first."""
     key, value = thaw(call.key), thaw(call.value)
     match call.f, value:
-        case (("read" | "dequeue" | "acquire" | "generate"), _):
+        case f, _ if f == "acquire" or not call.function.argument:
             return (key,)
         case (("cas" | "transfer"), [*parts]):
             return key, *parts
@@ -368,8 +372,7 @@ def plain(answer: Any, f: str) -> Value:
     """Converts the result of function ``f`` to a value for the history.
 
     Workloads write whole numbers, and many stores return them as text or bytes. So a text that is a
-    whole number becomes a number. Only the results of ``generate`` stay texts, because they are
-    ids.
+    whole number becomes a number. This applies only to functions with ``numbers``.
 
     Raises:
         TypeError: JSON cannot represent the result.
@@ -378,7 +381,7 @@ def plain(answer: Any, f: str) -> Value:
         case bytes() | bytearray():
             return plain(bytes(answer).decode(errors="backslashreplace"), f)
         case str():
-            number = None if f == "generate" else _WHOLE.fullmatch(answer)
+            number = function(f).numbers and _WHOLE.fullmatch(answer)
             return int(number[1]) if number else answer
         case Sequence() | set() | frozenset():
             return tuple(plain(item, f) for item in answer)
@@ -412,6 +415,6 @@ def _was_refused(error: BaseException | None) -> bool:
 
 
 def _is_async(kind: Callable[[Node], Any]) -> bool:
-    tiers = (_ON_ONE_KEY, METHODS[TXN])
+    tiers = (_on_one_key(), _methods(TXN))
     names = next((it for it in tiers if any(hasattr(kind, name) for name in it)), dir(kind))
     return any(inspect.iscoroutinefunction(getattr(kind, name, None)) for name in names)

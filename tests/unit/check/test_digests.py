@@ -19,6 +19,7 @@ from harness.checker.checks.losses import KINDS
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.explain import violation
 from harness.checker.levels import prepared
+from harness.checker.models.registry import loss_checks
 from harness.core.columns import Columns, as_columns
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
@@ -88,7 +89,9 @@ def test_the_ending_shows_the_losses_of_the_whole_history(model, seeds=range(40)
         whole = CHECKERS[model.removeprefix("fifo-")].check(Evidence(History(operations)), Limits())
         kinds.update(losses([whole]))
         for one in both_ways(operations):
-            assert losses(endings.checked(one, None, Limits())) == losses([whole]), seed
+            assert losses(endings.checked(loss_checks(model), one, None, Limits())) == losses(
+                [whole]
+            ), seed
     assert kinds
 
 
