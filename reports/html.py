@@ -16,6 +16,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from harness.core.findings import finding
+from harness.core.isolation import describe_level
 from harness.core.operations import Operation
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
@@ -23,7 +24,7 @@ from harness.reports import cycle, embedded, final, issue, lanes, logs, overview
 from harness.reports.counterexample import decisive, segment_words
 from harness.reports.figures import OUTCOMES, Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
-from harness.reports.model import PROMISES, Report, clock_words, fault_summary, run_name
+from harness.reports.model import Report, clock_words, fault_summary, run_name
 from harness.reports.palette import properties
 from harness.reports.words import clean, counted, instant, numeral, shorten
 
@@ -65,7 +66,7 @@ def _whole(report: Report) -> str:
         inside=inside,
         **_pictures(report, found, inside),
         caption=_caption(report),
-        promises=PROMISES,
+        describe_level=describe_level,
         figures=found,
         recorded=bool(found.total or record.faults or record.roles),
         sentences=_plot_sentences(report, found),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from harness.core.verdict import OBJECT_PROMISES
+
 READ_UNCOMMITTED, READ_COMMITTED = "read-uncommitted", "read-committed"
 REPEATABLE_READ, SNAPSHOT_ISOLATION = "repeatable-read", "snapshot-isolation"
 SERIALIZABLE, STRICT_SERIALIZABLE = "serializable", "strict-serializable"
@@ -81,3 +83,9 @@ def level_words(level: str) -> str:
     """The name of a level in a sentence: ``snapshot isolation (strong session)``."""
     plain = level.removeprefix(SESSION)
     return plain.replace("-", " ") + ("" if plain == level else " (strong session)")
+
+
+def describe_level(name: str) -> str:
+    """What an isolation level or a consistency level expects of a system. Empty for other names."""
+    words = {**OBJECT_PROMISES, **ISOLATION_LEVELS}.get(name, "")
+    return words and f"{words[0].upper()}{words[1:]}."

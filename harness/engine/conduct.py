@@ -18,6 +18,7 @@ from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
 from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
+from harness.core.operations import function
 from harness.core.plan import Plan
 from harness.core.protocols import (
     ChecksClient,
@@ -352,7 +353,8 @@ async def _load(
     by_time = run.style.probes and not isinstance(workload, Scripted)
     pairs = None
     transacts = TXN in workload.functions
-    if by_time and (spec.txn_reads if transacts else "read" in workload.functions):
+    reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
+    if by_time and (spec.txn_reads if transacts else reads_back):
         pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
     stop = asyncio.Event()
     if run.on_load is not None:

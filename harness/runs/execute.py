@@ -31,6 +31,7 @@ from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
 from harness.runs.interruptible import Interruptible
+from harness.runs.judge.descriptions import described
 from harness.runs.judge.live_check import (
     InlineLiveChecker,
     LiveChecker,
@@ -244,7 +245,7 @@ def _judge(
     results += [*unexplained.values(), *done.results]
     return replace(
         record,
-        results=tuple(results),
+        results=described(results),
         ending=ending(record, results, done.error),
         digest=digest(folder.path),
         interrupted=done.interrupted,

@@ -116,7 +116,7 @@ def test_a_position_belongs_to_its_call() -> None:
 
 
 def test_workloads_may_call_the_methods_of_a_class() -> None:
-    assert functions_of(Blocking) == {"read", "write", "cas"}
+    assert functions_of(Blocking) == {"read", "get", "write", "put", "cas"}
     with pytest.raises(UsageError, match="has no operation"):
         functions_of(int)
 

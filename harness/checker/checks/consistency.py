@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from harness.checker.checks.linearizability import When, check, explaining, lost_or_wrong
+from harness.core.isolation import describe_level
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, Anomaly, CheckResult, Verdict, plain_result
@@ -23,6 +24,11 @@ class LinearizabilityCheck:
     engine: str = "auto"
     levels: When = "unless lost"
     explain: bool = True
+
+    @property
+    def description(self) -> str:
+        """What the level expects of the system."""
+        return describe_level(self.name)
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The verdict is unknown for a history without operations.

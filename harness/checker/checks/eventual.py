@@ -18,6 +18,7 @@ from harness.checker.models.registry import parse_model
 from harness.core import findings
 from harness.core.columns import by_key
 from harness.core.errors import UsageError
+from harness.core.isolation import describe_level
 from harness.core.operations import FIRST_FINAL, OR_PEER, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.replicas import SETTLED_NS, Copy, copies, difference_words, differences
@@ -30,6 +31,7 @@ class EventualCheck:
     """Finds replicas that still differ, lost data, and values that were never written."""
 
     name = EVENTUAL
+    description = describe_level(EVENTUAL)
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. The verdict is unknown if only reads that came too early show a flaw.

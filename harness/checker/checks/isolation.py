@@ -2,30 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 
 from harness.checker.checks.linearizability import explaining
 from harness.checker.checks.results import counted
 from harness.checker.search.limits import LimitReached
+from harness.checker.transactions.isolation import Isolation
 from harness.core.errors import UsageError, unknown
-from harness.core.isolation import ISOLATION_LEVELS, OTHER_NAMES, SERIALIZABLE, STRICT_SERIALIZABLE
+from harness.core.isolation import (
+    ISOLATION_LEVELS,
+    OTHER_NAMES,
+    SERIALIZABLE,
+    STRICT_SERIALIZABLE,
+    describe_level,
+)
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, plain_result
-
-
-@dataclass(frozen=True, slots=True)
-class Isolation(CheckResult):
-    """The result of :func:`check_isolation`. ``strength.levels`` has the verdict of each level.
-
-    Attributes:
-        orders: for the strongest levels that hold, the indexes of the committed transactions in an
-            order that gives all recorded answers. An index that appears twice stands for the start
-            and the commit of its transaction.
-    """
-
-    orders: Mapping[str, Sequence[int]] = field(default_factory=dict, repr=False)
 
 
 def level_of_transactions(promise: str) -> str:
@@ -103,6 +97,11 @@ class IsolationCheck:
     """Checks whether transactions satisfy the isolation level ``name``."""
 
     name: str = STRICT_SERIALIZABLE
+
+    @property
+    def description(self) -> str:
+        """What the level expects of the system."""
+        return describe_level(self.name)
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs :func:`check_isolation`."""

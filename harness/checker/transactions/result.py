@@ -7,11 +7,11 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
-from harness.checker.checks.isolation import Isolation
 from harness.checker.checks.results import counted
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.analysis import Analysis
 from harness.checker.transactions.explain import Proof, only_named
+from harness.checker.transactions.isolation import Isolation
 from harness.checker.transactions.levels import Level, levels_for
 from harness.checker.transactions.minimize import Shrinker
 from harness.checker.transactions.summary import count_words, counts_for, kept_words

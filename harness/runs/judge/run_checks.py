@@ -98,7 +98,8 @@ def run_checks(
             observer(results[-1])
         else:
             took = {"check_ms": round((time.perf_counter() - began) * 1e3, 3)}
-            results.append(replace(result, figures={**took, **result.figures}))
+            words = str(getattr(checker, "description", result.description))
+            results.append(replace(result, figures={**took, **result.figures}, description=words))
             observer(results[-1])
     if failure is not None and worst(result.verdict for result in results) is not Verdict.INVALID:
         raise failure

@@ -14,6 +14,7 @@ from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.serves_again import in_hindsight
+from harness.runs.judge.descriptions import described
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
 from harness.runs.judge.verdict import ending_again
 from harness.runs.plan import plugins
@@ -56,5 +57,5 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
     # Checks of the live cluster, such as liveness, cannot be repeated.
     judged = {result.checker for result in results} | set(CHECKERS)
     results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)
-    record = replace(record, results=results, ending=ending_again(record, results))
+    record = replace(record, results=described(results), ending=ending_again(record, results))
     return Judged(path, record, evidence.model, None, check_ms, explain_ms)

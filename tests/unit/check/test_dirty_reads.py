@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker import parse_model
-from harness.checker.checks.dirty_reads import DirtyReadCheck
+from harness.checker.checks.dirty_reads import dirty_reads
+from harness.checker.checks.writes import endings
 from harness.core import findings
-from harness.core.operations import History, Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import Operation, Outcome
 from harness.core.verdict import LEVELS, Verdict
 from tests.fuzz_checker import linearizable
 from tests.unit.check.test_losses import NODES, final, judged, op
@@ -52,8 +52,7 @@ def test_a_dirty_read_violates_every_level(level: str) -> None:
     ],
 )
 def test_a_value_that_may_have_been_replaced_is_not_gone(others: Sequence[Operation]) -> None:
-    evidence = Evidence(History((*DIRTY, *others)), NODES)
-    assert DirtyReadCheck().check(evidence, Limits()).verdict is Verdict.VALID
+    assert not any(dirty_reads(endings((*DIRTY, *others))))
 
 
 def test_the_later_reads_of_a_recorded_history_show_that_a_value_is_gone() -> None:
@@ -77,7 +76,6 @@ def test_every_dirty_read_contradicts_the_final_one(data: st.DataObject) -> None
         seen = data.draw(st.sampled_from((None, 1, 2, 3, 4)))
         operations.append(op("read", seen, start, start + data.draw(st.integers(0, 3))))
     operations.append(final("read", data.draw(st.sampled_from((None, 1, 2, 3, 4)))))
-    found = DirtyReadCheck().check(Evidence(History(tuple(operations))), Limits())
-    if found.verdict is Verdict.INVALID:
+    if any(dirty_reads(endings(operations))):
         ordered = sorted(operations, key=lambda it: it.start)
         assert not linearizable(ordered, parse_model("register"))

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from harness.checker import parse_model
 from harness.checker.checks.losses import last_reads
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.checks.writes import WritesCheck
+from harness.checker.checks.writes import endings, losses
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
@@ -296,13 +296,11 @@ def test_a_write_is_lost_if_no_order_of_the_writes_ends_with_the_read_value(
 ) -> None:
     numbered = [replace(it, index=place) for place, it in enumerate(drawn)]
     *writes, read = numbered
-    result = WritesCheck().check(Evidence(History(tuple(numbered))), Limits())
+    lost = losses(endings(numbered))
     written = {it.call.value for it in writes if it.outcome is not FAIL} | {None}
     acknowledged = any(it.outcome is OK for it in writes)
     legal = linearizable(numbered, parse_model("register"))
-    assert (result.verdict is Verdict.INVALID) == (
-        not legal and acknowledged and read.result in written
-    )
+    assert bool(lost) == (not legal and acknowledged and read.result in written)
 
 
 # -- all together ----------------------------------------------------------------------------------

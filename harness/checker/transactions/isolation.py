@@ -1,0 +1,21 @@
+"""The result of a check of transactions. It can be imported without loading the analysis."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from harness.core.verdict import CheckResult
+
+
+@dataclass(frozen=True, slots=True)
+class Isolation(CheckResult):
+    """The result of :func:`check_isolation`. ``strength.levels`` has the verdict of each level.
+
+    Attributes:
+        orders: for the strongest levels that hold, the indexes of the committed transactions in an
+            order that gives all recorded answers. An index that appears twice stands for the start
+            and the commit of its transaction.
+    """
+
+    orders: Mapping[str, Sequence[int]] = field(default_factory=dict, repr=False)

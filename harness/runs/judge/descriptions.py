@@ -1,0 +1,26 @@
+"""Adds to results what their checks expect of the system."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from harness.checker.checks.registry import CHECKERS
+from harness.core.verdict import CRASHES, CheckResult
+from harness.engine.outages import OUTAGES
+from harness.engine.recovery import LIVENESS
+
+_OF_ENGINE = {
+    CRASHES: "A server ends only if a fault ends it or gives it a reason to exit.",
+    LIVENESS: "Reads and writes that worked before the faults work again after them.",
+    OUTAGES: "Without a fault, reads and writes never stop for longer than the limit.",
+}
+"""The engine makes these checks on the running cluster, so they have no class."""
+
+
+def described(results: Iterable[CheckResult]) -> tuple[CheckResult, ...]:
+    """Completes the results of the engine, and those that older versions stored."""
+    known = {name: getattr(it, "description", "") for name, it in CHECKERS.items()} | _OF_ENGINE
+    return tuple(
+        replace(it, description=it.description or known.get(it.checker, "")) for it in results
+    )
