@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Protocol, cast, runtime_checkable
 
 from harness.core.cluster import Cluster, Link, Place, ServerSpec
+from harness.core.effects import EffectLog, EffectSpan
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.machine_clocks import MachineClock
 from harness.core.operations import Call, Completion, History
@@ -485,6 +486,8 @@ class FaultContext:
     """How much longer the fault may wait for the system, so that the run ends in time."""
     burst: Callable[..., None] = lambda *_: None
     """``burst(node, clients, calls=1)`` lets additional clients call a node. It does not wait."""
+    effects: EffectLog = field(default_factory=EffectLog)
+    """Records what the fault does. Kills, pauses, cuts and disk faults of ``cluster`` go here."""
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""
@@ -556,11 +559,13 @@ class Resolved:
 
     ``words`` is a text for reports, and ``data`` is the same as JSON data. ``at_ns`` is when the
     fault began, on the monotonic clock. None means that it began when :meth:`Fault.begin` returned.
+    ``effects`` last as long as the fault, and add to those in :attr:`FaultContext.effects`.
     """
 
     words: str
     data: Mapping[str, Value] = field(default_factory=dict)
     at_ns: int | None = None
+    effects: tuple[EffectSpan, ...] = ()
 
 
 class Fault(Protocol):
