@@ -285,7 +285,7 @@ def test_libraries_do_not_fill_the_terminal() -> None:
     output = subprocess.run(
         [
             *(sys.executable, "-c"),
-            "import logging; from harness.target.adapters import connections as it;"
+            "import logging; from harness.target.adapters.custom import connections as it;"
             "it.watch_libraries(); logging.getLogger('kazoo.client').warning('dropped');"
             "logging.getLogger('asyncio').error('a mistake')",
         ],
