@@ -23,6 +23,7 @@ from harness.core.verdict import Verdict
 from harness.reports import embedded, html
 from harness.reports.figures import KEPT_LIMIT, SLOWEST, figures
 from harness.reports.model import build
+from harness.runs.judge.descriptions import described
 from tests.unit.reports import records
 from tests.unit.reports.records import HOSTILE
 
@@ -167,7 +168,8 @@ def test_other_outcomes() -> None:
     assert "No check was made." in environment
     assert "Nothing was recorded." in environment
     assert "harness check" not in environment
-    leaders = page(records.two_leaders()).text
+    stored = records.two_leaders()
+    leaders = page(replace(stored, results=described(stored.results))).text
     assert "A term has at most one leader." in leaders
     assert "The roles of the nodes around 23.210 s" in leaders
     foreign = page(records.foreign()).text
