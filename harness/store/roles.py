@@ -14,10 +14,13 @@ from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import MachineClock
 from harness.core.protocols import NodeStatus
 from harness.core.run import RoleSpan
+from harness.traces.node import role_after
 from harness.traces.reader import TraceLine, read_around
 
 DOWN = "down"
 LEADER = "leader"
+EVENTS = ("boot", "role")
+"""The events that change a role. Reading only these makes loading a run fast."""
 
 
 @dataclass(slots=True)
@@ -45,7 +48,7 @@ def roles_from_traces(
     for node, path in traces.items():
         lines: list[TraceLine] = []
         with suppress(OSError):
-            lines.extend(read_around(path, ("boot", "role")))
+            lines.extend(read_around(path, EVENTS))
         if node in clocks:
             lines = [replace(it, t=clocks[node].to_harness(it.t)) for it in lines]
         changes = list(_changes(lines, origin_ns, kills(node, faults)))
@@ -123,15 +126,12 @@ def _changes(
 
     for line in lines:
         at = line.t - origin_ns
-        term = line.fields.get("term")
-        term = term if isinstance(term, int) else 0
         if line.e == "boot":
             if last is not None:
                 yield _Change(died(at) or last, DOWN, 0)
             booted = at
-            yield _Change(at, "follower", term)
-        elif line.e == "role":
-            yield _Change(at, str(line.fields.get("role", "follower")), term)
+        if line.e in EVENTS:
+            yield _Change(at, *role_after(line.fields))
         last = at
     end = died(math.inf)
     if end is not None:

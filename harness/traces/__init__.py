@@ -1,1 +1,1 @@
-"""Reads the traces that nodes write (docs/trace-format.md)."""
+"""Reads the traces that nodes write (docs/trace-format.md), and follows the state of the nodes."""

@@ -8,8 +8,8 @@ from tempfile import TemporaryDirectory
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.checker.invariants.node import DurableLog
 from harness.core.verdict import Verdict
+from harness.traces.node import DurableLog
 from tests.unit.check.lines import BOOTS, NODES, Line, ack, durable
 from tests.unit.check.make import traced, write_traces
 

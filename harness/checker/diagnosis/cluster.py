@@ -1,17 +1,18 @@
-"""The state of all nodes, as far as their traces have been read."""
+"""What the rules need beyond the state of the nodes: past leaders, commits and files."""
 
 from __future__ import annotations
 
 from bisect import insort
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from harness.checker.diagnosis.files import REPLACED, RESET, VOTED, Files
-from harness.checker.invariants.node import DurableLog, NodeView
+from harness.traces.node import DurableLog, NodeView, log_at_boot
+from harness.traces.replay import Replay
+from harness.traces.shapes import Fields
 
-Fields: TypeAlias = Mapping[str, Any]
-"""A line of a trace."""
+__all__ = ["Cluster", "Commit", "Config", "Fields", "Leader", "Node", "log_at_boot"]
 
 Config: TypeAlias = tuple[int, tuple[str, ...]]
 """The index of a configuration's entry, and its voters."""
@@ -22,24 +23,14 @@ class Node(NodeView):
     """A node.
 
     Attributes:
-        started: when its server last started, in run nanoseconds.
-        emptied: when it last started on an empty disk. None if it never lost its disk.
         stepped_down: it has just stopped leading, so its next commit may still be a leader's.
         files: what it did with its files.
         installed: the index of the last snapshot that it has got from a leader since its start.
     """
 
-    role: str = "follower"
-    started: int = 0
-    emptied: int | None = None
     stepped_down: bool = False
     installed: int = 0
     files: Files = field(default_factory=Files)
-
-    @property
-    def end(self) -> tuple[int, int]:
-        """The term and the index of the last entry on its disk. The newer log has the greater."""
-        return self.log.term(self.log.last) or 0, self.log.last
 
 
 @dataclass(slots=True)
@@ -82,12 +73,13 @@ class Commit:
     leader: Leader
 
 
-@dataclass(slots=True)
-class Cluster:
+@dataclass
+class Cluster(Replay[Node]):
     """All nodes, and what they have done together. Times are in run nanoseconds.
 
+    It is its own last observer, so the rules see it without the current line.
+
     Attributes:
-        current: the node whose line is being read.
         has_messages: whether the traces contain the optional messages.
         top: the highest index that a leader has committed.
         entries: (index, term) → the checksum, the previous entry's term and the first writer.
@@ -95,8 +87,6 @@ class Cluster:
         committed_configs: the committed configurations, in order.
     """
 
-    nodes: dict[str, Node]
-    current: str = ""
     has_messages: bool = False
     leaders: dict[int, Leader] = field(default_factory=dict)
     commits: dict[int, Commit] = field(default_factory=dict)
@@ -104,10 +94,6 @@ class Cluster:
     entries: dict[tuple[int, int], tuple[str, int | None, str]] = field(default_factory=dict)
     configs: dict[tuple[int, int], tuple[tuple[str, ...], int]] = field(default_factory=dict)
     committed_configs: list[Config] = field(default_factory=list)
-
-    def voters(self, node: Node) -> tuple[str, ...]:
-        """The voters according to a node."""
-        return node.configs[-1][1] if node.configs else tuple(self.nodes)
 
     def committed_term(self, index: int) -> int | None:
         """The term of the committed entry at ``index``, if it is known."""
@@ -124,39 +110,33 @@ class Cluster:
         lost = {name: self.nodes[name].emptied for name in names if name in self.nodes}
         return [name for name, t in lost.items() if made and t is not None and t > made[1]]
 
-    def boot(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a ``boot`` line."""
-        if node.booted and line.get("identity", 0) != node.identity:
-            node.emptied, node.files = t, Files()
-        node.started_on(line.get("identity", 0))
-        node.booted, node.started, node.role, node.stepped_down = True, t, "follower", False
-        node.log, node.installed = log_at_boot(line), 0
+    def on_boot(self, _t: int, node: Node, line: Fields) -> None:
+        """Forgets the files of a lost disk."""
+        if node.has_new_disk(line):
+            node.files = Files()
+
+    def after_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes what a server has found on its disk."""
+        node.stepped_down, node.installed = False, 0
         node.files.started(node.log.snapshot, node.log.last)
-        node.term = node.kept_term = line["term"]
-        node.kept_vote = line["vote"]
-        node.commit = node.applied = node.log.snapshot
-        node.configs.clear()
-        if "config" in line:
-            node.use_config(line["config"][0], tuple(line["config"][1]))
         self._note_entries(node, node.log.base + 1)
 
-    def role(self, t: int, node: Node, line: Fields) -> None:
+    def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``role`` line."""
         node.stepped_down |= node.role == "leader"
-        node.role, node.term = line["role"], line["term"]
         node.files.recovered()
-        if node.role == "leader" and node.term not in self.leaders:
+        if line["role"] == "leader" and (term := line["term"]) not in self.leaders:
             log = node.log
             copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
-            self.leaders[node.term] = Leader(node.name, node.term, t, copy, node.commit)
-            self.leaders[node.term].voters.update(self.voters(node))
+            self.leaders[term] = Leader(node.name, term, t, copy, node.commit)
+            self.leaders[term].voters.update(self.voters(node))
 
     def leadership(self, node: Node) -> Leader | None:
         """The current leadership of a node. None if it does not lead."""
         leader = self.leaders.get(node.term) if node.role == "leader" else None
         return leader if leader is not None and leader.node == node.name else None
 
-    def operator(self, _t: int, node: Node, line: Fields) -> None:
+    def on_operator(self, _t: int, node: Node, line: Fields) -> None:
         """Notes an ``operator`` line."""
         leader = self.leadership(node)
         if leader and (line["request"], line["result"]) == ("transfer", "ok"):
@@ -167,26 +147,27 @@ class Cluster:
         if leader := self.leadership(node):
             leader.snapshots.update(line["to"])
 
-    def vote(self, t: int, node: Node, line: Fields) -> None:
+    def on_vote(self, t: int, node: Node, _line: Fields) -> None:
         """Notes a ``vote`` line."""
-        node.kept_term, node.kept_vote = line["term"], line["vote"]
         node.files.saved(t, VOTED)
 
-    def file(self, _t: int, node: Node, line: Fields) -> None:
+    def on_file(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``file`` line."""
         node.files.change(line["op"], line["name"], line["size"])
 
-    def durable(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a ``durable`` line."""
-        first, before = line["from"], node.log.last
-        if not line["log"] and first == node.log.snapshot + 1:
+    def on_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Notes what a save does to the files."""
+        first, runs = line["from"], line["log"]
+        last = runs[-1][1] if runs else min(first - 1, node.log.last)
+        if not runs and first == node.log.snapshot + 1:
             node.installed = node.log.snapshot
-        node.log.replace_from(first, line["log"], line.get("sums"))
-        did = REPLACED if first <= before else "appended"
-        entries = f"{did} the entries {first} to {node.log.last}"
-        entries = f"{did} entry {first}" if first == node.log.last else entries
-        node.files.saved(t, entries if line["log"] else f"{RESET} {first - 1}")
-        node.files.replace_entries(first, node.log.last)
+        did = REPLACED if first <= node.log.last else "appended"
+        entries = f"entry {first}" if first == last else f"the entries {first} to {last}"
+        node.files.saved(t, f"{did} {entries}" if runs else f"{RESET} {first - 1}")
+        node.files.replace_entries(first, last)
+
+    def after_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Notes new entries and configurations."""
         self._note_entries(node, line["from"])
         if node.configs and node.configs[-1][0] >= line["from"]:
             index, voters = node.configs[-1]
@@ -203,14 +184,12 @@ class Cluster:
             self.entries.setdefault((log.base + 1 + place, term), entry)
             before = term
 
-    def snapshot(self, _t: int, node: Node, line: Fields) -> None:
+    def on_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``snapshot`` line."""
-        node.log.compact(line["index"], line["term"])
         node.files.compacted(line["index"])
 
-    def config(self, t: int, node: Node, line: Fields) -> None:
+    def after_config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``config`` line."""
-        node.use_config(line["index"], tuple(line["voters"]))
         if leader := self.leadership(node):
             leader.voters.update(line["voters"])
         if node.role == "leader" and line["index"] > node.log.last:
@@ -223,9 +202,8 @@ class Cluster:
             if self.committed_term(index) == term:  # because of the clock error
                 insort(self.committed_configs, config)
 
-    def commit(self, t: int, node: Node, line: Fields) -> None:
+    def after_commit(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``commit`` line."""
-        node.commit = line["index"]
         leader = self.leaders.get(node.term if node.role == "leader" else line["term"])
         if leader is None or leader.node != node.name:
             return
@@ -236,17 +214,6 @@ class Cluster:
                 if made := self.configs.get((index, term)):
                     self.committed_configs.append((index, made[0]))
 
-    def apply(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes an ``apply`` line."""
-        node.applied = line["index"]
-
 
 MOST_UNSAVED = 100_000
 """A commit index that is further beyond a leader's disk is taken for a wrong number."""
-
-
-def log_at_boot(line: Fields) -> DurableLog:
-    """The log in a ``boot`` line."""
-    log = DurableLog()
-    log.start(line["snapshot"][0], line["snapshot"][1], line["log"], line.get("sums"))
-    return log

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
 from harness.checker.diagnosis.ballots import Ballots
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
+from harness.checker.diagnosis.cluster import Cluster, Node
 from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.commit_checks import unchecked_commits
 from harness.checker.diagnosis.commits import FEW_COPIES, Commits
@@ -30,7 +29,6 @@ from harness.checker.diagnosis.states import States
 from harness.checker.diagnosis.wire import Wire
 from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
 from harness.checker.explain.doubts import first_crash
-from harness.checker.invariants.checks import FAST_JSON
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.gc_control import gc_disabled
@@ -38,7 +36,7 @@ from harness.core.operations import READS
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
-from harness.traces.reader import merged
+from harness.traces.reader import TraceDamage, merged
 
 MOST_LINES = 1_000_000
 """Only this many lines of the traces are read in search of a breach."""
@@ -50,24 +48,14 @@ EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
 STALL_NS = 5 * SECOND
 """A stall is explained from the messages of at most this long."""
 
-DAMAGE = (OSError, LookupError, TypeError, ValueError, AttributeError)
-"""The errors that lines of the wrong shape can cause."""
-
-EVENTS = (
-    *("boot", "role", "vote", "durable", "snapshot", "config", "commit", "apply"),
-    *("file", "operator", "sent_snapshot"),
-)
-"""The methods with which :class:`Cluster` follows the traces."""
-
-Handler = Callable[[int, Node, Fields], None]
-
 
 def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Finds the first step that broke a rule before an anomaly. None if the traces show none."""
     if record.plan is None or not record.traces:
         return None
     until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
-    cluster = Cluster({name: Node(name) for name in record.plan.nodes})
+    nodes = {name: Node(name) for name in record.plan.nodes}
+    cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
     events = Coincidences(cluster, record)
     requests, states = Requests(cluster, record), States(cluster, record, events)
     ballots = Ballots(cluster, record)
@@ -179,37 +167,26 @@ def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]
 
 def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns: int) -> bool:
     """Passes the traces to the rules. Returns whether all lines up to a time were read."""
-    handlers: defaultdict[str, list[Handler]] = defaultdict(list)
-    for group in rules:
-        for name in dir(group):
-            if name.startswith(("on_", "sent_", "got_")):
-                handlers[name.removeprefix("on_").replace("_", "-")].append(getattr(group, name))
-    for name in EVENTS:
-        handlers[name.replace("_", "-")].append(getattr(cluster, name))
+    cluster.watch(*rules, cluster)
     error, count, most = record.uncertainty_ns, 0, MOST_LINES
     end_ns, is_found = until_ns + 2 * error + STEP_NS, False
     try:
         with gc_disabled():
-            for count, line in enumerate(merged(record.traces, FAST_JSON, record.machine_clocks)):
-                t, node, fields = line.t - record.origin_ns, cluster.nodes[line.node], line.fields
+            for count, line in enumerate(merged(record.traces, record.machine_clocks)):
+                t = line.t - record.origin_ns
                 if not is_found and (t > end_ns or count % 1024 == 0):
                     is_found = any(it.found for it in rules)
                     most = count + FURTHER_LINES if is_found else most
                 if count >= most or (t > end_ns and not is_found):
                     break
-                cluster.current = node.name
                 for group in rules if error else ():
                     group.settle(t)
-                if line.e == "message":
-                    cluster.has_messages = True
-                    for handler in handlers[
-                        ("sent-" if "to" in fields else "got-") + fields["kind"]
-                    ]:
-                        handler(t, node, fields)
-                for handler in handlers[line.e]:
-                    handler(t, node, fields)
-    except DAMAGE:
+                cluster.has_messages |= line.e == "message"
+                cluster.line(line)
+    except (TraceDamage, OSError):
         return False  # The trace is damaged. What was found before the damage still counts.
     for group in rules if count < most else ():
         group.settle(end_ns)
+    if count < most:
+        cluster.settle(end_ns)
     return count < most

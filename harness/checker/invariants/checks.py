@@ -2,25 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-import msgspec
-
 from harness.checker.checks.results import counted, listed, sentence_of
-from harness.checker.invariants.invariant import Violation
+from harness.checker.invariants.invariant import Invariant
 from harness.checker.invariants.watch import InvariantMonitor
 from harness.checker.search.limits import Budget, LimitReached
+from harness.core.faults import Effect
 from harness.core.findings import finding
 from harness.core.gc_control import gc_disabled
 from harness.core.machine_clocks import uncertainty_ns
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
 from harness.core.values import Value
-from harness.core.verdict import IDLE, REMARK, REPEATED, Anomaly, CheckResult, Moment, Verdict
-from harness.traces.reader import Decoder, TraceDamage, merged
+from harness.core.verdict import IDLE, REMARK, REPEATED, Anomaly, CheckResult, Verdict
+from harness.traces.reader import TraceDamage, merged
+from harness.traces.shapes import OPTIONAL
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +50,10 @@ class TraceCheck:
         if watch.uncertainty_ns:
             scope += f" (clock error up to {show_ms(watch.uncertainty_ns)})"
         if invariant.count:
-            reason = f"{invariant.count:,} × {finding(invariant.found[0].kind)} in {scope}"
-            found = _anomalies(invariant.found, evidence)
+            reason = f"{invariant.count:,} × {finding(invariant.found[0][0].kind)} in {scope}"
+            found = tuple(_with_writes(invariant, evidence))
             return CheckResult(self.name, Verdict.INVALID, reason, found, figures, traces.limit)
-        unproven = traces.problem or watch.lacks(self.name)
-        if unproven is not None:
+        if unproven := traces.problem or invariant.lacks:
             reason = f"{unproven}; nothing wrong in {scope}"
             return CheckResult(self.name, Verdict.UNKNOWN, reason, (), figures, traces.limit)
         if not invariant.checked:
@@ -111,11 +110,6 @@ class _Pass:
     limit: str | None
 
 
-FAST_JSON = Decoder(
-    msgspec.json.Decoder().decode, (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
-)
-
-
 class _Cache:
     """Keeps the result of the last pass over the traces, because all checks of a run use it."""
 
@@ -142,18 +136,14 @@ def _stamp(path: Path) -> tuple[int, int] | None:
 def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
     budget = Budget(limits)
     unseen = [node for node in evidence.nodes if node not in evidence.traces]
-    torn = [
-        node
-        for fault in evidence.faults
-        if fault.kind == "disk" and fault.resolved.get("how") in ("truncate", "torn")
-        for node in fault.hit
-    ]
-    watch = InvariantMonitor(evidence.nodes, unseen, torn, uncertainty_ns(evidence.clocks))
+    torn = [node for fault in evidence.faults for node in fault.nodes_with(Effect.TAIL_LOST)]
+    error_ns = uncertainty_ns(evidence.clocks)
+    watch = InvariantMonitor(evidence.nodes, unseen, torn, evidence.origin_ns, error_ns)
     problem: str | None = None
     limit: str | None = None
     try:
         with gc_disabled():
-            for line in merged(evidence.traces, FAST_JSON, evidence.clocks, messages=False):
+            for line in merged(evidence.traces, evidence.clocks, skip=OPTIONAL):
                 watch.line(line)
                 if watch.lines % 1024 == 0:
                     budget.check()
@@ -162,8 +152,6 @@ def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
         problem = f"gave up after {reached.words}"
     except (TraceDamage, OSError) as error:
         problem = str(error)
-    except (KeyError, IndexError, TypeError, ValueError) as error:
-        problem = f"a trace line has the wrong shape: {type(error).__name__} {error}"
     if problem is None and watch.silent():
         problem = f"no trace of {listed(watch.silent())}"
     if problem is None:
@@ -171,41 +159,13 @@ def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
     return _Pass(key, evidence.traces, watch, problem, limit)
 
 
-def _anomalies(found: list[Violation], evidence: Evidence) -> tuple[Anomaly, ...]:
-    """Converts violations to anomalies, with times since the start of the run.
-
-    An anomaly about an acknowledged write includes the client's operation.
-    """
-    positions = _acknowledged_writes(evidence)
-    origin = evidence.origin_ns
-
-    def anomaly(violation: Violation) -> Anomaly:
-        operation = None if violation.index is None else positions.get(violation.index)
-        call = () if operation is None else (sentence_of(operation),)
-        steps = tuple(f"{words} at {(t - origin) / 1e9:.3f} s." for t, words in violation.steps)
-        return Anomaly(
-            kind=violation.kind,
-            sentence=violation.sentence,
-            operations=() if operation is None else (operation.index,),
-            culprit=None if operation is None else operation.index,
-            steps=steps or (*call, violation.sentence),
-            at_ns=violation.t - origin,
-            moments=tuple(
-                Moment(words.partition(" ")[0], t - origin)
-                for t, words in violation.steps or ((violation.t, violation.node),)
-            ),
-            disks=violation.disks,
-        )
-
-    return tuple(map(anomaly, found))
-
-
-def _acknowledged_writes(evidence: Evidence) -> Mapping[int, Operation]:
-    """Log index → the acknowledged write at this index."""
-    return {
-        operation.position: operation
-        for operation in evidence.history.operations
-        if operation.position is not None
-        and operation.outcome is Outcome.OK
-        and operation.call.f not in ("read", "get")
-    }
+def _with_writes(invariant: Invariant, evidence: Evidence) -> Iterator[Anomaly]:
+    """The violations. Those about an acknowledgement get the client's operation."""
+    acknowledged = (it for it in evidence.history.operations if it.outcome is Outcome.OK)
+    writes = {it.position: it for it in acknowledged if it.call.function.changes}
+    for anomaly, index in invariant.found:
+        if index is not None and (write := writes.get(index)):
+            steps = sentence_of(write), *anomaly.steps
+            yield replace(anomaly, operations=(write.index,), culprit=write.index, steps=steps)
+        else:
+            yield anomaly

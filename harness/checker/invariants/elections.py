@@ -7,8 +7,9 @@ from itertools import takewhile
 
 from harness.checker.checks.results import listed
 from harness.checker.invariants.invariant import Invariant
-from harness.checker.invariants.node import NodeView
 from harness.core import findings
+from harness.traces.node import NodeView
+from harness.traces.shapes import Fields
 
 UNSEEN_TERMS = 5
 """Elections in this many terms are a violation if no majority has seen these terms.
@@ -39,6 +40,7 @@ class PreVote(Invariant):
     that no majority has seen are a violation.
     """
 
+    name = "pre-vote"
     description = "A node starts an election only after a successful pre-vote."
 
     candidacies: int = 0
@@ -47,17 +49,18 @@ class PreVote(Invariant):
     _heard: list[tuple[int, str, int]] = field(default_factory=list)
     """(time, node, term) of each event that shows that a node has seen a term."""
 
-    def entered(self, t: int, node: NodeView, term: int, role: object) -> None:
+    def after_role(self, t: int, node: NodeView, line: Fields) -> None:
         """Counts the terms with an election that no majority has seen.
 
         Reports a violation if there are :data:`UNSEEN_TERMS` of them. Called when a node becomes
         follower, candidate or leader in a term.
         """
         self.checked += 1
-        self.heard(t, node.name, term)
+        term, role = node.term, node.role
+        self.on_vote(t, node, line)
         if role == "leader":
             self._unseen = {n: it for n, it in self._unseen.items() if n > term}
-        voters = node.configs[-1][1] if node.configs else tuple(self.nodes)
+        voters = self.cluster.voters(node)
         if role != "candidate" or len(voters) == 1:
             return
         self.candidacies += 1
@@ -76,30 +79,31 @@ class PreVote(Invariant):
                 t,
                 node.name,
                 steps=tuple(
-                    (it.at_ns, f"{it.candidate} became candidate in term {it.term}") for it in found
+                    (it.at_ns, it.candidate, f"became candidate in term {it.term}") for it in found
                 ),
                 unless=lambda: any(map(self._may_be_seen, found)),
             )
 
     def _may_be_seen(self, election: _Election) -> bool:
         """Whether a majority had the term or a higher one, at times that may be after its start."""
-        since = election.at_ns - self.uncertainty_ns
+        since = election.at_ns - self.cluster.uncertainty_ns
         recent = takewhile(lambda it: it[0] > since, reversed(self._heard))
         election.seen_by.update(name for _, name, term in recent if term >= election.term)
         return len(election.seen_by) >= election.majority
 
-    def heard(self, t: int, name: str, term: int) -> None:
-        """Notes that the node ``name`` has seen a term, and thereby the earlier ones."""
+    def on_vote(self, t: int, node: NodeView, line: Fields) -> None:
+        """Notes that a node has seen a term, and thereby the earlier ones."""
+        name, term = node.name, line["term"]
         self._heard.append((t, name, term))
         for election in [it for it in self._unseen.values() if it.term <= term]:
             election.seen_by.add(name)
             if len(election.seen_by) >= election.majority:
                 del self._unseen[election.term]
 
-    def booted(self, t: int, node: NodeView, term: int) -> None:
+    def on_boot(self, t: int, node: NodeView, line: Fields) -> None:
         """Forgets a node's candidacies when its server starts, and notes the server's term."""
         self._unseen = {n: it for n, it in self._unseen.items() if it.candidate != node.name}
-        self.heard(t, node.name, term)
+        self.on_vote(t, node, line)
 
     def words(self) -> str:
         """Says what was checked: ``12 candidacies``."""

@@ -2,59 +2,43 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar
 
 from harness.checker.checks.results import SHOWN
-from harness.checker.invariants.node import NodeView
-from harness.core.verdict import Disk
+from harness.core.verdict import Anomaly, Moment
+from harness.traces.node import NodeView
+from harness.traces.replay import Replay
 
-
-@dataclass(frozen=True, slots=True)
-class Violation:
-    """A violation of an invariant.
-
-    Attributes:
-        kind: the id of the finding.
-        sentence: what happened. If it concerns a single node, the first word is the node's name,
-            because reports read it from there.
-        t: the time of the event that showed the violation, as CLOCK_MONOTONIC in ns.
-        node: the node that wrote this event.
-        index: the log index of a write that should not have been acknowledged.
-        steps: the contradicting events in order, as (time, sentence that begins with the node's
-            name).
-        disks: what all nodes had on disk at ``t``.
-    """
-
-    kind: str
-    sentence: str
-    t: int
-    node: str
-    index: int | None = None
-    steps: tuple[tuple[int, str], ...] = ()
-    disks: tuple[Disk, ...] = ()
+Step = tuple[int, str, str]
+"""An event that proves a violation: its time, its node, and what the node did."""
 
 
 @dataclass(slots=True)
 class Invariant:
     """An invariant and its violations. The first :data:`SHOWN` violations are kept in full.
 
-    Subclasses have a method for each event in the traces that matters to them.
+    Subclasses observe the lines of ``cluster`` (:meth:`Replay.watch`). Its clock error must not
+    cause a violation.
 
-    Events of two nodes that are less than ``uncertainty_ns`` apart may arrive in the wrong order,
-    because their times come from different machines. This must not cause a violation.
+    Attributes:
+        unseen: nodes without a trace. They are assumed to have behaved correctly.
+        torn: nodes whose disks were truncated by a fault.
+        found: each violation, with the log index of the write that was wrongly acknowledged.
+        lacks: why the traces cannot prove the invariant. Empty if they can.
     """
 
+    name: ClassVar[str]
     description: ClassVar[str]
 
-    nodes: Mapping[str, NodeView] = field(default_factory=dict)
+    cluster: Replay[NodeView]
+    unseen: frozenset[str]
+    torn: frozenset[str]
     checked: int = 0
     count: int = 0
-    found: list[Violation] = field(default_factory=list)
-    uncertainty_ns: int = 0
-    _suspected: deque[tuple[Violation, Callable[[], bool]]] = field(default_factory=deque)
+    found: list[tuple[Anomaly, int | None]] = field(default_factory=list)
+    lacks: str = ""
 
     def report(
         self,
@@ -64,7 +48,7 @@ class Invariant:
         node: str,
         *,
         index: int | None = None,
-        steps: tuple[tuple[int, str], ...] = (),
+        steps: Sequence[Step] = (),
         entry: tuple[int, int] | None = None,
         unless: Callable[[], bool] | None = None,
     ) -> None:
@@ -73,25 +57,25 @@ class Invariant:
         Pass ``unless`` if the violation is that an event of another node is missing. It returns
         whether the event has arrived, and is called after all events that may be before ``t``.
         """
-        shown = entry if len(self.found) < SHOWN else None
-        disks = tuple(one.disk(*shown) for one in self.nodes.values()) if shown else ()
-        violation = Violation(kind, sentence, t, node, index, steps, disks)
-        if unless is not None and self.uncertainty_ns:
-            self._suspected.append((violation, unless))
-        else:
-            self._record(violation)
-
-    def settle(self, t: float) -> None:
-        """Decides about suspected violations that no event from time ``t`` on can explain."""
-        while self._suspected and self._suspected[0][0].t + self.uncertainty_ns < t:
-            violation, explained = self._suspected.popleft()
-            if not explained():
-                self._record(violation)
-
-    def _record(self, violation: Violation) -> None:
-        self.count += 1
+        anomaly = None
         if len(self.found) < SHOWN:
-            self.found.append(violation)
+            anomaly = Anomaly(
+                kind,
+                sentence,
+                steps=tuple(f"{who} {did} at {at / 1e9:.3f} s." for at, who, did in steps)
+                or (sentence,),
+                at_ns=t,
+                moments=tuple(Moment(who, at) for at, who, _ in steps) or (Moment(node, t),),
+                disks=tuple(it.disk(*entry) for it in self.cluster.nodes.values()) if entry else (),
+                nodes=(node,),
+            )
+
+        def keep() -> None:
+            self.count += 1
+            if anomaly and len(self.found) < SHOWN:
+                self.found.append((anomaly, index))
+
+        self.cluster.suspect(t, unless, keep)
 
     def words(self) -> str:
         """Says what was checked, for the reason of the verdict: ``12 terms with a leader``."""

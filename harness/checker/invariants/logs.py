@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 
 from harness.checker.checks.results import counted
 from harness.checker.invariants.invariant import Invariant
-from harness.checker.invariants.node import NodeView, Run
 from harness.core import findings
+from harness.traces.node import NodeView
+from harness.traces.shapes import Fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +34,21 @@ class LogMatching(Invariant):
     disks. By induction, the logs are then the same back to the first entry or a snapshot.
     """
 
+    name = "log-matching"
     description = "If two logs have the same entry at an index, all entries before it are equal."
 
     links: dict[tuple[int, int], Link] = field(default_factory=dict)
-    without_sums: bool = False
+
+    def after_boot(self, t: int, node: NodeView, _line: Fields) -> None:
+        """Checks the entries that a server has read from its disk."""
+        self.wrote(t, node, node.log.base + 1)
+
+    def after_durable(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks the entries that a node has written."""
+        self.wrote(t, node, line["from"])
 
     def wrote(self, t: int, node: NodeView, start: int) -> None:
-        """Compares a node's entries from ``start`` on with the same entries on other disks.
-
-        Called when the node wrote these entries, or read them from its disk.
-        """
+        """Compares a node's entries from ``start`` on with the same entries on other disks."""
         log, links, name = node.log, self.links, node.name
         before = log.term(start - 1)
         first = log.base + 1
@@ -55,7 +61,8 @@ class LogMatching(Invariant):
             elif link.sum != content or link.before != before:
                 self._differs(t, name, first + place, term, Link(content, before, name, t), link)
             before = term
-        self.without_sums |= "" in log.sums[start - first :]
+        if "" in log.sums[start - first :]:
+            self.lacks = "traces of version 1 do not contain checksums of the entries"
 
     def _differs(self, t: int, name: str, index: int, term: int, new: Link, known: Link) -> None:
         entry = f"entry {index} of term {term}"
@@ -75,7 +82,7 @@ class LogMatching(Invariant):
             )
         else:
             return
-        steps = ((known.t, f"{known.node} wrote {entry}"), (t, f"{name} wrote a different one"))
+        steps = ((known.t, known.node, f"wrote {entry}"), (t, name, "wrote a different one"))
         self.report(findings.LOGS_DO_NOT_MATCH, sentence, t, name, steps=steps)
 
     def lineage(self, index: int, term: int, until: int) -> int | None:
@@ -132,13 +139,23 @@ class LeaderCompleteness(Invariant):
     either, because the commit index is not durable.
     """
 
+    name = "leader-completeness"
     description = "A committed entry never changes, and every later leader has it."
 
-    matching: LogMatching = field(default_factory=LogMatching)
+    matching: LogMatching = field(kw_only=True)
     entries: dict[int, Commitment] = field(default_factory=dict)
     top: int = 0
     leaders: list[Elected] = field(default_factory=list)
-    torn: frozenset[str] = frozenset()
+
+    def after_commit(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks a new commit index, or the index of a new snapshot."""
+        self.committed(t, node, line["index"], line["term"])
+
+    after_snapshot = after_commit
+
+    def after_boot(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks the snapshot with which a server has started."""
+        self.committed(t, node, *line["snapshot"])
 
     def committed(self, t: int, node: NodeView, index: int, term: int) -> None:
         """Notes that a node regards all entries up to this one as committed.
@@ -178,21 +195,23 @@ class LeaderCompleteness(Invariant):
             f"{node.name} committed an entry of term {term} at index {index}, where {known.node} "
             f"had committed one of term {known.term}."
         )
-        first = (known.t, f"{known.node} committed entry {index} of term {known.term}")
-        steps = (first, (t, f"{node.name} committed entry {index} of term {term}"))
+        first = (known.t, known.node, f"committed entry {index} of term {known.term}")
+        steps = (first, (t, node.name, f"committed entry {index} of term {term}"))
         kind = findings.COMMITTED_ENTRY_CHANGED
         self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))
 
-    def booted(self, t: int, node: NodeView, last: int) -> None:
+    def on_boot(self, t: int, node: NodeView, line: Fields) -> None:
         """Reports a violation if a restarted server no longer has a committed entry on its disk.
 
-        ``last`` is the index of the last entry that it found there. ``node.log`` is still the log
-        before the restart.
+        ``node.log`` is still the log before the restart.
         """
+        if node.has_new_disk(line):
+            return
+        last = max([line["snapshot"][0], *(last for _, last, _ in line["log"])])
         for index in range(last + 1, min(self.top, node.log.last) + 1):
             known = self.entries.get(index)
             # Before the entry was committed, the node was allowed to remove it.
-            if known is None or known.t + self.uncertainty_ns > t:
+            if known is None or known.t + self.cluster.uncertainty_ns > t:
                 continue
             if node.name not in self.torn and node.log.term(index) == known.term:
                 sentence = (
@@ -202,14 +221,15 @@ class LeaderCompleteness(Invariant):
                 self.report(findings.COMMITTED_ENTRY_FORGOTTEN, sentence, t, node.name)
                 return
 
-    def elected(self, t: int, node: NodeView, term: int) -> None:
+    def after_role(self, t: int, node: NodeView, _line: Fields) -> None:
         """Reports a violation if a new leader lacks a committed entry.
 
         The leader's log is already on disk, because the node requested votes with this log.
         """
-        log = node.log
-        last_term = log.term(log.last) or 0
-        leader = Elected(term, node.name, t, log.snapshot, log.last, last_term)
+        if node.role != "leader":
+            return
+        log, term = node.log, node.term
+        leader = Elected(term, node.name, t, log.snapshot, log.last, node.end[0])
         self.leaders.append(leader)
         self.checked += 1
         missing = None
@@ -244,19 +264,15 @@ class LeaderCompleteness(Invariant):
             f"committed in term {known.settled}."
         )
         steps = (
-            (known.t, f"{known.node} committed {entry}"),
-            (leader.t, f"{leader.node} became leader of term {leader.term}"),
+            (known.t, known.node, f"committed {entry}"),
+            (leader.t, leader.node, f"became leader of term {leader.term}"),
         )
-        ordered = tuple(sorted(steps))
         kind, lacking = findings.LEADER_LACKS_A_COMMITTED_ENTRY, (index, known.term)
-        self.report(kind, sentence, t, leader.node, steps=ordered, entry=lacking)
+        self.report(kind, sentence, t, leader.node, steps=sorted(steps), entry=lacking)
 
-    def replaces(self, t: int, node: NodeView, start: int, runs: list[Run]) -> None:
-        """Reports a violation if a node removes an entry that it regards as committed.
-
-        Called before the node replaces its log from ``start`` on by ``runs``.
-        """
-        log = node.log
+    def on_durable(self, t: int, node: NodeView, line: Fields) -> None:
+        """Reports a violation if a node removes an entry that it regards as committed."""
+        log, start, runs = node.log, line["from"], line["log"]
         for index in range(max(start, log.base + 1), min(node.commit, log.last) + 1):
             known = self.entries.get(index)
             if known is None or log.term(index) != known.term:
@@ -265,8 +281,8 @@ class LeaderCompleteness(Invariant):
                 entry = f"entry {index} of term {known.term}"
                 sentence = f"{node.name} removed {entry}, although it knew that it was committed."
                 steps = (
-                    (known.t, f"{known.node} committed {entry}"),
-                    (t, f"{node.name} removed it"),
+                    (known.t, known.node, f"committed {entry}"),
+                    (t, node.name, "removed it"),
                 )
                 kind = findings.COMMITTED_ENTRY_WAS_DROPPED
                 self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))

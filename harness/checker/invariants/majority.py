@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 
 from harness.checker.checks.results import counted, listed
 from harness.checker.invariants.invariant import Invariant
-from harness.checker.invariants.node import NodeView
 from harness.core import findings
+from harness.traces.node import NodeView
+from harness.traces.shapes import Fields
 
 
 @dataclass(slots=True)
@@ -26,12 +27,17 @@ class MajorityCommit(Invariant):
     uncertain, because a fault may have removed the entry just after the acknowledgement.
     """
 
+    name = "majority-commit"
     description = "A write is on disk at a majority of the nodes before it is acknowledged."
 
-    unseen: frozenset[str] = frozenset()
-    torn: frozenset[str] = frozenset()
     writes: dict[int, tuple[tuple[object, object], str, int]] = field(default_factory=dict)
     """Log index → the acknowledged write, the node that acknowledged it, and when."""
+
+    def on_ack(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks an acknowledgement."""
+        self.acknowledged(t, node, line["index"], line["term"])
+        if line.get("client") is not None:
+            self.answered(t, node, line["index"], (line["client"], line.get("seq")))
 
     def acknowledged(self, t: int, node: NodeView, index: int, term: int) -> None:
         """Reports a violation if an entry is not on the disks of a majority.
@@ -40,7 +46,7 @@ class MajorityCommit(Invariant):
         """
         self.checked += 1
         having = self._having(index, term)
-        tried = quorums(node, index) or [tuple(self.nodes)]
+        tried = quorums(node, index) or [tuple(self.cluster.nodes)]
         if self._is_majority(having, tried):
             return
         voters = tried[-1]
@@ -71,21 +77,22 @@ class MajorityCommit(Invariant):
         first, name, since = self.writes.setdefault(index, (write, node.name, t))
         if first != write:
             steps = tuple(
-                (at, f"{who} acknowledged write {number} of client {client} as entry {index}")
+                (at, who, f"acknowledged write {number} of client {client} as entry {index}")
                 for at, who, (client, number) in ((since, name, first), (t, node.name, write))
             )
             sentence = f"Two writes were acknowledged as entry {index}, so one of them is lost."
             self.report(findings.TWO_WRITES_IN_ONE_PLACE, sentence, t, node.name, steps=steps)
 
     def _having(self, index: int, term: int) -> list[str]:
-        return [name for name, one in self.nodes.items() if one.had(index, term)]
+        return [name for name, one in self.cluster.nodes.items() if one.had(index, term)]
 
     def _is_majority(self, having: Sequence[str], tried: Sequence[Sequence[str]]) -> bool:
         return any(2 * self._count_possible(voters, having) > len(voters) for voters in tried)
 
     def _count_possible(self, voters: Sequence[str], having: Sequence[str]) -> int:
         return sum(
-            voter in having or voter in self.unseen or voter not in self.nodes for voter in voters
+            voter in having or voter in self.unseen or voter not in self.cluster.nodes
+            for voter in voters
         )
 
     def words(self) -> str:

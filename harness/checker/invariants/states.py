@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 
 from harness.checker.checks.results import counted, listed
 from harness.checker.invariants.invariant import Invariant
-from harness.checker.invariants.node import NodeView
 from harness.core import findings
+from harness.traces.node import NodeView
+from harness.traces.shapes import Fields
 
 
 @dataclass(slots=True)
@@ -22,11 +23,23 @@ class StateMachineSafety(Invariant):
     again. If they differ, one violation names all of these nodes.
     """
 
+    name = "state-machine-safety"
     description = "Nodes that applied the same log entries have the same state."
 
     states: dict[int, tuple[str, str, int]] = field(default_factory=dict)
     finals: dict[str, tuple[int, str, int]] = field(default_factory=dict)
     configs: dict[int, tuple[tuple[int, tuple[str, ...]], str, int]] = field(default_factory=dict)
+
+    def after_boot(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks the state of the snapshot with which a server has started."""
+        if node.applied and "state" in line:
+            self.shown(t, node, node.applied, str(line["state"]))
+
+    def after_apply(self, t: int, node: NodeView, line: Fields) -> None:
+        """Checks the voters and the states after some entries."""
+        self.configured(t, node, node.applied)
+        for index, state in line.get("states", ()):
+            self.shown(t, node, index, str(state))
 
     def shown(self, t: int, node: NodeView, index: int, state: str) -> None:
         """Compares a node's state after entry ``index`` with the first one known for this index.
@@ -43,8 +56,8 @@ class StateMachineSafety(Invariant):
         else:
             sentence = f"{first} and {node.name} have different states after entry {index}."
         steps = (
-            (since, f"{first} applied entry {index}: state {known}"),
-            (t, f"{node.name} applied entry {index}: state {state}"),
+            (since, first, f"applied entry {index}: state {known}"),
+            (t, node.name, f"applied entry {index}: state {state}"),
         )
         kind = findings.DIFFERENT_STATES_AT_ONE_INDEX
         self.report(kind, sentence, t, node.name, steps=steps)
@@ -62,7 +75,7 @@ class StateMachineSafety(Invariant):
         config, name, since = self.configs.setdefault(index, (own, node.name, t))
         if config != own:
             steps = tuple(
-                (when, f"{who} applied entry {index} with {_config_words(*used)}")
+                (when, who, f"applied entry {index} with {_config_words(*used)}")
                 for when, who, used in ((since, name, config), (t, node.name, own))
             )
             sentence = f"{name} and {node.name} have different voters after entry {index}."

@@ -15,8 +15,8 @@ from harness.core.values import show
 from harness.core.verdict import Anomaly
 from harness.reports.words import shorten
 from harness.runtime.sim.tap import Message
-from harness.store.load import find_traces, load_meta
 from harness.traces.reader import TraceDamage, TraceLine, merged
+from harness.traces.shapes import OPTIONAL
 
 KINDS = (
     "fault",
@@ -110,9 +110,9 @@ class Timeline:
         return replace(event, words=words, fault=faults[0].id)
 
     def _traced(self) -> Iterator[Event]:
-        origin_ns = load_meta(self.record.folder).origin_monotonic_ns or 0
+        origin_ns = self.record.origin_ns
         with suppress(TraceDamage):
-            for line in merged(find_traces(self.record.folder)):
+            for line in merged(self.record.traces, self.record.machine_clocks, skip=OPTIONAL):
                 if found := _trace_event(line):
                     kind, words = found
                     yield Event(line.t - origin_ns, kind, f"{line.node} {words}", (line.node,))

@@ -182,21 +182,21 @@ def test_final_states(tmp_path: Path) -> None:
 
 
 MUTANTS: list[tuple[type, str]] = [
-    (OneLeader, "elected"),
+    (OneLeader, "after_role"),
     (LogMatching, "wrote"),
     (LogMatching, "_differs"),
     (LeaderCompleteness, "committed"),
     (LeaderCompleteness, "_changed"),
-    (LeaderCompleteness, "elected"),
+    (LeaderCompleteness, "after_role"),
     (LeaderCompleteness, "_look_back"),
-    (LeaderCompleteness, "replaces"),
+    (LeaderCompleteness, "on_durable"),
     (StateMachineSafety, "shown"),
-    (MonotonicState, "booted"),
-    (MonotonicState, "voted"),
+    (MonotonicState, "on_boot"),
+    (MonotonicState, "on_vote"),
     (MonotonicState, "_check_saved"),
-    (MonotonicState, "entered"),
-    (MonotonicState, "committed"),
-    (MonotonicState, "applied"),
+    (MonotonicState, "on_role"),
+    (MonotonicState, "on_commit"),
+    (MonotonicState, "on_apply"),
     (MajorityCommit, "acknowledged"),
 ]
 

@@ -171,7 +171,6 @@ def test_the_first_violation_is_known_during_the_run(tmp_path: Path) -> None:
     watch = InvariantMonitor(NODES)
     for line in merged(traces):
         watch.line(line)
-        assert (watch.first is None) == (line.t < 50)
-    assert watch.first is not None
-    name, violation = watch.first
-    assert (name, violation.t, violation.node) == ("one-leader", 50, "n3")
+        assert any(it.found for it in watch.invariants.values()) == (line.t >= 50)
+    violation, _ = watch.invariants["one-leader"].found[0]
+    assert (violation.at_ns, violation.nodes) == (50, ("n3",))

@@ -1,0 +1,93 @@
+"""The fields that each kind of line must have (docs/trace-format.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from typing import Any, Literal, TypeAlias
+
+import msgspec
+
+Fields: TypeAlias = Mapping[str, Any]
+"""The content of a line."""
+
+Run: TypeAlias = tuple[int, int, int]
+"""Consecutive entries of one term: (first index, last index, term)."""
+
+_PLACE = {"index": int, "term": int}
+_VOTE = {"term": int, "vote": str | None}
+_LOG = {"log": list[Run], "sums?": str | None}
+_BOOT = {"snapshot": tuple[int, int], "config?": tuple[int, list[str]], "identity?": int}
+_CHANGE = Literal["append", "sync", "truncate", "remove", "create"]
+
+EVENTS: Mapping[str, Fields] = {
+    "boot": {"version": Literal[1, 2], **_VOTE, **_LOG, **_BOOT},
+    "role": {"role": str, "term": int},
+    "vote": _VOTE,
+    "durable": {"from": int, **_LOG},
+    "snapshot": _PLACE,
+    "config": {"index": int, "voters": list[str]},
+    "commit": _PLACE,
+    "apply": {"index": int, "states?": list[tuple[int, Any]]},
+    "ack": _PLACE,
+    "parts": {"index": int, "parts": list[tuple[str, int, str | int]]},
+    "operator": {"request": str, "about": str | None, "result": str | None},
+    "file": {"op": _CHANGE, "name": str, "size": int},
+}
+"""The types of the fields of each event. A field with a question mark may be missing."""
+
+OPTIONAL = ("message", "file", "parts", "operator")
+"""The events that the checks of the invariants do not need."""
+
+MESSAGES: Mapping[str, Fields] = {
+    "append": dict.fromkeys(("term", "prev", "prev_term", "entries", "commit", "round"), int),
+    "append-ok": {**_PLACE, "round": int},
+    "append-no": {**_PLACE, "prev": int},
+    "vote": {"term": int, "last": int, "last_term": int, "pre": bool, "transfer": bool},
+    "vote-ok": {"term": int, "pre": bool},
+    "vote-no": {"term": int, "pre": bool},
+    "snapshot": {**_PLACE, "last_term": int, "offset": int, "bytes": int, "done": bool},
+    "snapshot-ok": {**_PLACE, "offset": int},
+    "transfer": {"term": int},
+    "read": {"id": int | str},
+    "read-ok": {"id": int | str, "index": int},
+    "forward": {"id": int | str, "sum": str},
+    "forward-ok": {"id": int | str, "refused?": bool},
+    "answer": {"sum": str, "index": int, "error": str | None, "definite": bool},
+}
+"""The types of the fields of each kind of message."""
+
+BETWEEN_NODES = MESSAGES.keys() - {"answer"}
+"""The kinds of messages whose sender and receivers are nodes of the run."""
+
+_ANY_MESSAGE = {"term?": int, "index?": int, "last?": int, "id?": int | str, "content?": int | str}
+
+
+def flaw_of(line: Fields) -> str:
+    """What is wrong with the fields of a line. Empty if they are right, or its event is unknown."""
+    e = line["e"]
+    shape = _message(str(line.get("kind")), "to" in line) if e == "message" else _event(e)
+    try:
+        msgspec.convert(line, shape)
+    except msgspec.ValidationError as error:
+        return str(error)
+    return ""
+
+
+@cache
+def _event(name: str) -> type[msgspec.Struct]:
+    return _struct(EVENTS.get(name, {}))
+
+
+@cache
+def _message(kind: str, is_sent: bool) -> type[msgspec.Struct]:
+    peers: Fields = {"to": list[str], "from?": str} if is_sent else {"from": str}
+    return _struct({"kind": str, **peers, **_ANY_MESSAGE, **MESSAGES.get(kind, {})})
+
+
+def _struct(types: Fields) -> type[msgspec.Struct]:
+    fields = [
+        (name.removesuffix("?"), kind, None if name.endswith("?") else msgspec.NODEFAULT)
+        for name, kind in types.items()
+    ]
+    return msgspec.defstruct("Line", fields, kw_only=True, gc=False)
