@@ -17,10 +17,10 @@ from typing import Literal
 from harness.core.clock import here
 from harness.core.cluster import CutsBetweenMessages
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.faults import NOT_BACK, Proof
+from harness.core.faults import NOT_BACK, Effect, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, give_up_if_late, state_of, until
+from harness.nemesis.faults import REFUSED, give_up_if_late, having, state_of, until
 from harness.nemesis.kill import KillFault
 from harness.nemesis.partition import PartitionFault
 from harness.nemesis.planner import Draft, Family, log_uniform
@@ -168,7 +168,7 @@ class ChurnFault:
             data = {"how": hows[0], **data}
         early = ", ".join(hit.node for hit in self.hits if hit.returning is not None)
         words += f"; returned before the end: {early}" if early else ""
-        return Resolved(words, data, self.hit_ns)
+        return Resolved(words, data, self.hit_ns, having(sorted({*nodes}), Effect.INTERRUPTED))
 
     async def _hit_after_delay(self, context: FaultContext, wait_s: float, number: int) -> bool:
         """Hits the next leader when it has led for the planned time. Returns whether it hit one.

@@ -45,7 +45,12 @@ Planner = Callable[[str, str | None], Sequence[FaultStep]]
 
 
 def combined(
-    rng: Random, variants: Mapping[str, str | None], plan: Planner, load_ns: int, nodes: int
+    rng: Random,
+    variants: Mapping[str, str | None],
+    plan: Planner,
+    load_ns: int,
+    nodes: int,
+    nemeses: Mapping[str, object] | None = None,  # noqa: ARG001
 ) -> tuple[FaultStep, ...]:
     """The schedule of several nemeses. Each of them has at least one fault.
 

@@ -15,12 +15,21 @@ from typing import Literal
 
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.faults import Proof
+from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import POLL_S, not_back, on_all, reasons, serving, state_of, until
+from harness.nemesis.faults import (
+    POLL_S,
+    having,
+    not_back,
+    on_all,
+    reasons,
+    serving,
+    state_of,
+    until,
+)
 from harness.nemesis.intact import BEHIND, DAMAGED, leaves_majority
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, ServerFault, few, minority
@@ -151,7 +160,8 @@ class ShortageFault(CrashRiskFault):
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that every server has reached its limit or has exited."""
         await self.wait(context, partial(self.not_affected, context))
-        gone = await self.gone(context)
+        if gone := await self.gone(context):
+            context.effects.spans += having(gone, Effect.RESTARTED)
         figures: dict[str, Value] = {"met": freeze(self.counts), "gone": tuple(gone)}
         unaffected = [node for node, count in self.counts.items() if not count and node not in gone]
         if unaffected:

@@ -12,7 +12,7 @@ from typing import Annotated, TypeVar
 import msgspec
 
 from harness.core.errors import EnvironmentFailure, HarnessError, LoadOver, UsageError
-from harness.core.faults import NOT_BACK, FaultSpec, Proof
+from harness.core.faults import NOT_BACK, Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader
 
 T = TypeVar("T")
@@ -139,6 +139,12 @@ def not_back(nodes: Iterable[str], words: str = "restarted, but not serving") ->
     """
     names = tuple(nodes)
     return Proof(False, f"{words}: {' '.join(names)}", {NOT_BACK: names})
+
+
+def having(nodes: Iterable[str], *kinds: Effect) -> tuple[EffectSpan, ...]:
+    """Effects on nodes that last as long as their fault, for :attr:`Resolved.effects`."""
+    names = tuple(nodes)
+    return tuple(EffectSpan(it, names) for it in kinds)
 
 
 async def stop(tasks: Collection[asyncio.Task[None]]) -> None:

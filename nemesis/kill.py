@@ -11,11 +11,19 @@ from random import Random
 from harness.core.clock import here
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import SILENT, Proof
+from harness.core.faults import SILENT, Effect, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import let_go, not_back, on_all, one_by_one, reasons, state_of, until
+from harness.nemesis.faults import (
+    let_go,
+    not_back,
+    on_all,
+    one_by_one,
+    reasons,
+    state_of,
+    until,
+)
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, WHO, ServerFault, count_of, majority
 
@@ -46,7 +54,7 @@ class KillFault(ServerFault):
                 raise EnvironmentFailure(f"not killed: {node} still runs")
             self.killed.add(node)
         self.down = self.nodes
-        return self.resolved(self.signal)
+        return self.resolved(self.signal, Effect.CONFINED)
 
     async def hit(self, processes: ProcessControl, node: str) -> None:
         """Kills the server of a node. Subclasses may end it in another way."""

@@ -20,8 +20,8 @@ from harness.core.reference_counts import NO_NEW_CALLS
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.nemesis.faults import ASK_S, Times, stop
-from harness.nemesis.links import LinkFault, grown
-from harness.nemesis.planner import Draft, Family
+from harness.nemesis.links import LinkFault, Links, grown
+from harness.nemesis.planner import Draft
 from harness.nemesis.selectors import find_leader, leader_first
 from harness.nemesis.shapes import between
 
@@ -188,11 +188,10 @@ class LateFault(LinkFault):
         return healed
 
 
-class Late(Family):
+class Late(Links):
     """Holds the packets from and to the leader, and releases them when there is a new leader."""
 
     name = capability = "late"
-    colour = "packet"
     least_nodes = 3
     variants: Mapping[str, Variant] = {
         "leader": Variant("the links between the leader and the others", by_name=True)

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
-from harness.core.faults import Proof
+from harness.core.faults import FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
@@ -42,7 +42,7 @@ COUNTERS = {
     "rate": "limited",
     "late": "delayed",
 }
-"""For each nemesis, the field of :class:`LinkCounts` that counts the affected packets.
+"""For each kind of change, the field of :class:`LinkCounts` that counts the affected packets.
 
 Reports use the name of the field too, as in ``12 packets lost``.
 """
@@ -69,7 +69,7 @@ class LinkFault:
     """Changes how links treat packets.
 
     Attributes:
-        kind: the name of the nemesis.
+        kind: what the links do, as the capability of the nemesis.
         where: which links are affected.
         order: all nodes in a random order. The fault chooses the first one that is not cut off.
 
@@ -257,6 +257,9 @@ class Links(Family):
     on_one: tuple[int, int]
     late = False
     """Whether the nemesis also delays the affected packets, by 10 ms to 2 s."""
+
+    def fault(self, spec: FaultSpec) -> Fault:
+        return super().fault(replace(spec, kind=self.capability))
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         wanted: dict[str, Value] = {"where": draft.variant, "order": draft.order()}

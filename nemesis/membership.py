@@ -21,7 +21,7 @@ from typing import Literal
 
 from harness.core.cluster import WipesData
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.faults import NOT_DONE, Proof
+from harness.core.faults import NOT_DONE, Effect, Proof
 from harness.core.protocols import (
     FaultContext,
     HasMembership,
@@ -36,6 +36,7 @@ from harness.nemesis.faults import (
     POLL_S,
     REFUSED,
     give_up_if_late,
+    having,
     let_go,
     not_back,
     on_all,
@@ -74,7 +75,6 @@ DONE = {
     "remove": "removed",
     "learner": "made a learner",
     "replace": "removed, its disk emptied",
-    # The explanation of a violation searches for these words.
     "wipe": "lost its disk",
 }
 
@@ -129,7 +129,7 @@ class MembersFault(ServerFault):
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
-        allow_exits(context, self.nodes)
+        announce_change(context, self.nodes)
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
         if self.how == "wipe":
             context.claims.of(STALE).take(STALE, nodes)
@@ -151,7 +151,8 @@ class MembersFault(ServerFault):
             for node in nodes:
                 await _insist(membership.add_learner, context, deadline, node)
                 self.changed[node] = "a learner"
-        return self.resolved(DONE[self.how], how=self.how)
+        effects = [Effect.VOTE_LOST] if self.changed else []
+        return self.resolved(DONE[self.how], Effect.CONFINED, *effects, how=self.how)
 
     async def _empty(self, context: FaultContext) -> None:
         """Kills the servers, removes their data, and restarts them."""
@@ -234,7 +235,7 @@ class RaceFault(ServerFault):
         if not await wait_to_begin(context, "intact disks", safe, BEGIN_LIMIT_S):
             raise EnvironmentFailure("no majority of the voters would keep its data")
         context.claims.of(NO_VOTE).take(MEMBERS, nodes)
-        allow_exits(context, nodes)
+        announce_change(context, nodes)
         self.tasks = [
             asyncio.create_task(self._operate(context, membership, node)) for node in nodes
         ]
@@ -245,7 +246,9 @@ class RaceFault(ServerFault):
         if not await wait_to_begin(context, "a change", begun, BEGIN_LIMIT_S, RACE_POLL_S):
             raise EnvironmentFailure("no leader changed the members")
         words = f"two operators remove and add {' and '.join(nodes)}"
-        return Resolved(words, {"how": "race", "nodes": nodes})
+        return Resolved(
+            words, {"how": "race", "nodes": nodes}, None, having(nodes, Effect.CONFINED)
+        )
 
     async def _operate(self, context: FaultContext, membership: HasMembership, node: str) -> None:
         steps = (
@@ -282,8 +285,9 @@ async def _await_turn(context: FaultContext) -> None:
         raise EnvironmentFailure("another fault was changing the members")
 
 
-def allow_exits(context: FaultContext, nodes: Collection[str]) -> None:
-    """Many systems end a server that was removed, or that has lost its data."""
+def announce_change(context: FaultContext, nodes: Collection[str]) -> None:
+    """Records that nodes may lose their vote or their data. Many systems end such a server."""
+    context.effects.begin(Effect.MEMBERS_CHANGED, nodes)
     if not (isinstance(context.target, StaysUp) and context.target.stays_up):
         context.take(MAY_EXIT, nodes)
 

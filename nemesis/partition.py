@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import Literal
 
 from harness.core.cluster import CLIENTS, Link, NetworkControl, SeesConnections
 from harness.core.errors import UsageError
-from harness.core.faults import FaultSpec, Proof
+from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis import shapes
@@ -108,7 +108,8 @@ class PartitionFault:
         if self.reject:
             data["reject"] = True
         reset = ", answered with TCP resets" if self.reject else ""
-        return Resolved(cut.words(leader if context.led else None) + reset, data)
+        words = cut.words(leader if context.led else None) + reset
+        return Resolved(words, data, effects=(EffectSpan(Effect.CONFINED),))
 
     def _cut_with_traffic(self, context: FaultContext, leader: str | None) -> Cut:
         """The planned cut. If its links are hardly in use, the same shape on other nodes.
@@ -263,7 +264,7 @@ class FlappingFault(PartitionFault):
         """Cuts the links for the first time. A background task heals and cuts them after that."""
         resolved = await super().begin(context)
         self.tasks.append(asyncio.create_task(self._flap(context)))
-        return Resolved(f"{resolved.words}, flapping", resolved.data)
+        return replace(resolved, words=f"{resolved.words}, flapping")
 
     async def _flap(self, context: FaultContext) -> None:
         for cut_ms, whole_ms in itertools.cycle(zip(self.cut_ms, self.whole_ms, strict=False)):
@@ -438,6 +439,7 @@ class Partition(Family):
 
     name = capability = colour = "partition"
     letter = "P"
+    needs_traffic = True
     least_nodes = 2
     variants: Mapping[str, Variant] = {
         **SHAPES,

@@ -11,11 +11,19 @@ from functools import partial
 
 from harness.core.clock import here
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import SILENT, FaultSpec, Proof
+from harness.core.faults import SILENT, Effect, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import let_go, on_all, one_by_one, read, reasons, state_of, until
+from harness.nemesis.faults import (
+    let_go,
+    on_all,
+    one_by_one,
+    read,
+    reasons,
+    state_of,
+    until,
+)
 from harness.nemesis.kill import UNDO_LIMIT_S, Kill
 from harness.nemesis.planner import Draft
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
@@ -52,7 +60,7 @@ class PauseFault(ServerFault):
                     self.stopped[node] = state.pid
             if self.stopped:
                 self.nodes = tuple(self.stopped)
-                return self.resolved("SIGSTOP")
+                return self.resolved("SIGSTOP", Effect.CONFINED)
         raise EnvironmentFailure("not paused: another fault killed every selected server")
 
     async def prove(self, context: FaultContext) -> Proof:

@@ -88,6 +88,8 @@ class Family:
 
     It is higher if the faults can take many different courses.
     """
+    needs_traffic = False
+    """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     injection: type[Fault]
     """The class of this nemesis's faults: a dataclass with the planned parameters as fields."""
     others: Mapping[str, type[Fault]] = {}

@@ -11,7 +11,7 @@ from typing import ClassVar, Literal
 
 from harness.core.cluster import ProcessControl
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import Effect, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
@@ -114,7 +114,8 @@ class LateFault(KillFault):
         self.down = (last,)
         for node in early:
             await let_go(context, DOWN, context.cluster.processes.start, node)
-        return Resolved(f"{done.words}, {last} starts late", {**done.data, "late": last})
+        words = f"{done.words}, {last} starts late"
+        return Resolved(words, {**done.data, "late": last}, effects=done.effects)
 
 
 @dataclass(kw_only=True)
@@ -145,6 +146,7 @@ class RollingFault(ServerFault):
         what = "SIGTERM in turn" if self.how == "rolling" else "SIGKILL in turn"
         if self.pause_ms:
             what = f"SIGSTOP in turn, {self.pause_ms} ms each"
+            context.effects.begin(Effect.INTERRUPTED, self.order)
         data: dict[str, Value] = {"who": "all", "nodes": self.order}
         return Resolved(f"{' '.join(self.order)} {what}", data)
 

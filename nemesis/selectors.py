@@ -9,9 +9,10 @@ from itertools import chain, repeat
 from typing import Literal
 
 from harness.core.errors import EnvironmentFailure
+from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import state_of, wait_to_begin
+from harness.nemesis.faults import having, state_of, wait_to_begin
 from harness.nemesis.intact import catch_up
 
 DOWN, PAUSED = "down", "paused"
@@ -176,8 +177,11 @@ class ServerFault:
         self.led = context.led
         self.leader = self.leader if self.led else None
 
-    def resolved(self, what: str, **data: Value) -> Resolved:
-        """What the fault hit: as text, such as ``n4 SIGKILL (leader was n4)``, and as JSON data."""
+    def resolved(self, what: str, *effects: Effect, **data: Value) -> Resolved:
+        """What the fault hit: as text, such as ``n4 SIGKILL (leader was n4)``, and as JSON data.
+
+        The selected nodes have ``effects`` for the time of the fault.
+        """
         detail: str = self.who if self.who not in ("one", "leader") else ""
         if detail and len(self.nodes) < count_of(self.who, len(self.order)):
             detail += f": only {len(self.nodes)} available"
@@ -185,4 +189,4 @@ class ServerFault:
         if self.who == "leader" and self.led:
             data["leader"] = self.leader
         words = f"{' '.join(self.nodes)} {what}" + bracket(detail, leader=self.leader)
-        return Resolved(words, data, self.hit_ns)
+        return Resolved(words, data, self.hit_ns, having(self.nodes, *effects))

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from random import Random
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import Effect, EffectSpan, Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import on_all, wait_to_begin
@@ -32,6 +32,8 @@ class SnapshotFault(ServerFault):
         Raises:
             EnvironmentFailure: no server was available, or none compacted its log in time.
         """
+        # Every node has to serve as usual, even if the fault never begins.
+        context.effects.spans.append(EffectSpan(Effect.CONFINED))
 
         async def compacted() -> bool:
             await self.select(context, ("running",), DOWN)

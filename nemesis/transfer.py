@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Resolved, Variant
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, give_up_if_late
@@ -53,6 +53,8 @@ class TransferFault:
                 others = [node for node in self.order if node != leader.node]
                 to = others[turn % len(others)]
                 turn += 1
+                if turn == 1:
+                    context.effects.begin(Effect.LEADER_MOVED, (leader.node,))
                 try:
                     await context.target.transfer(context.cluster, to, ASK_S)
                 except REFUSED:

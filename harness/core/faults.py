@@ -104,8 +104,8 @@ class FaultRecord:
         bit: whether the fault took effect. Read it through :attr:`took_effect`.
         healed: whether the fault was undone.
         error: why the fault could not be injected or undone.
-        effects: what the fault did to the cluster. None if nothing was recorded, as in runs of
-            earlier versions. :meth:`spans` works for these records, too.
+        effects: what the fault did to the cluster. None in records of earlier versions. Read them
+            through :meth:`spans`, which works for these records, too.
     """
 
     id: str
@@ -135,6 +135,11 @@ class FaultRecord:
         """The effects of these kinds that lasted until the harness began to undo the fault."""
         last_ns = self.healing_ns or self.ended_ns or FOREVER
         return [it for it in self.spans(*kinds) if it.end_ns is None or it.end_ns >= last_ns]
+
+    @property
+    def kept_stopped(self) -> frozenset[str]:
+        """The nodes that were down or paused until the harness began to undo the fault."""
+        return frozenset().union(*(it.nodes for it in self.lasting(Effect.DOWN, Effect.PAUSED)))
 
     def timed(self, spans: Iterable[EffectSpan]) -> tuple[EffectSpan, ...]:
         """Gives effects this fault's times where they have none, and adds those of its proof."""

@@ -5,7 +5,8 @@ This is the only place that judges a fault by its name. A new nemesis needs no r
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from harness.core.effects import DATA_LOSS, Effect, EffectSpan
@@ -20,10 +21,11 @@ _DAMAGED = (Effect.RESTARTED, Effect.DISK_DAMAGED)
 _MEMBERS = (Effect.MEMBERS_CHANGED, Effect.CONFINED)
 
 _TABLE: Mapping[str, tuple[Effect, ...]] = {
-    "kill steady": _KILLED,
+    "kill steady:leader": _KILLED,
     "power": (*_KILLED, Effect.POWER_LOST),
     "pause": (Effect.PAUSED, Effect.CONFINED),
     "restart": (Effect.RESTARTED, Effect.CONFINED),
+    "restart:one restart:leader": _KILLED,
     "upgrade": (Effect.RESTARTED,),
     "partition": (Effect.CUT, Effect.CONFINED),
     "partition:clients disk:slow": (),
@@ -38,7 +40,7 @@ _TABLE: Mapping[str, tuple[Effect, ...]] = {
     "transfer": (Effect.LEADER_MOVED,),
     "snapshot": (Effect.CONFINED,),
     "handover": (Effect.INTERRUPTED, Effect.CONFINED),
-    "churn:cut steady:split unaware": (Effect.INTERRUPTED,),
+    "churn:cut steady unaware": (Effect.INTERRUPTED,),
     "churn crash survivors bounce laggard backlog comeback deposed stalemate shuffle": _ROUNDS,
     "crash:power crash:mixed": (*_ROUNDS, Effect.POWER_LOST),
     "rivals": (*_ROUNDS, Effect.MEMBERS_CHANGED),
@@ -53,8 +55,7 @@ _ACTING_NS = 30_000_000
 def derived(fault: FaultRecord) -> Iterator[EffectSpan]:
     """The effects that follow from a fault's name and data. Most times are left to the caller."""
     data, figures = fault.resolved, fault.took_effect.figures
-    is_split = fault.kind == "steady" and len(fault.hit) > 1
-    variant = "split" if is_split else data.get("how") or data.get("shape")
+    variant = data.get("how") or data.get("shape") or data.get("who")
     kinds = _KINDS.get(f"{fault.kind}:{variant}", _KINDS.get(fault.kind, ()))
     drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}
     links = tuple(sorted((it, to) for to in drops for it in drops[to]))
@@ -72,6 +73,19 @@ def derived(fault: FaultRecord) -> Iterator[EffectSpan]:
             yield EffectSpan(kind, fault.hit, links)
     if fault.kind == "disk" and figures.get("gone"):
         yield EffectSpan(Effect.RESTARTED, tuple(_plain(figures["gone"])))
+
+
+def in_turn(faults: Sequence[FaultRecord]) -> Iterator[FaultRecord]:
+    """The faults, with old changes of the members moved behind those that they waited for.
+
+    The end of an earlier change may be that of a second attempt to undo it.
+    """
+    changes = [it for it in faults if it.effects is None and it.kind == "membership"]
+    for fault in faults:
+        latest_ns = fault.began_ns or fault.healing_ns or fault.asked_ns
+        ends = (at for it in changes if it is not fault for at in (it.healing_ns, it.ended_ns))
+        first_ns = max([fault.asked_ns, *(at for at in ends if at and at < latest_ns)])
+        yield replace(fault, asked_ns=first_ns) if fault in changes else fault
 
 
 def _plain(data: Value) -> Any:

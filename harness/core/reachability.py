@@ -5,12 +5,12 @@ Checks, reports and the console all use :func:`cut_off`, so that they agree.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from harness.core.faults import FaultRecord
-from harness.core.values import Record
+from harness.core.cluster import Link
+from harness.core.faults import Effect, FaultRecord
 
 
 def cut_off(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) -> bool:
@@ -28,11 +28,13 @@ def cut_off(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) ->
 def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) -> frozenset[str]:
     """The ``nodes`` that ``node`` can reach, directly or through other nodes, and ``node`` itself.
 
-    Only links that work in both directions count, because TCP needs both. Only partitions cut
-    links. The record of a partition lists in ``resolved["drops"]``, for each receiver, the senders
-    whose packets are dropped.
+    Only links that work in both directions count, because TCP needs both.
     """
-    cut = _cut_links(faults)
+    return connected(cut_links(faults), nodes, node)
+
+
+def connected(cut: Set[Link], nodes: Collection[str], node: str) -> frozenset[str]:
+    """Like :func:`reachable`, for a set of links that are cut."""
     found, ahead = {node}, [node]
     while ahead:
         one = ahead.pop()
@@ -45,31 +47,28 @@ def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) 
 def separates(fault: FaultRecord, one: str, other: str) -> bool:
     """Whether a fault cuts the link between two nodes, in at least one direction."""
     missed = not (fault.took_effect.holds or fault.is_unchecked)
-    return not missed and not _cut_links([fault]).isdisjoint(((one, other), (other, one)))
+    return not missed and not cut_links([fault]).isdisjoint(((one, other), (other, one)))
 
 
 def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str]:
     """The majority that can continue after a fault has stopped or separated all other nodes.
 
-    Empty if there is none, or if the fault is of another kind. After a one-way cut, for example,
+    Empty if there is none, or if the fault did anything else. After a one-way cut, for example,
     the old leader may prevent an election.
     """
-    if fault.kind in ("kill", "power", "pause", "restart"):
-        sides = [frozenset(nodes) - {*fault.hit}]
-    else:
-        cut = _cut_links([fault])
-        two_way = all((to, source) in cut for source, to in cut)
-        sides = [reachable([fault], nodes, it) for it in nodes if two_way]
+    cut, stopped = cut_links([fault]), fault.kept_stopped
+    two_way = all((to, source) in cut for source, to in cut)
+    has_restarted = stopped != {*fault.nodes_with(Effect.DOWN, Effect.PAUSED)}
+    if not two_way or has_restarted or fault.spans(Effect.INTERRUPTED):
+        return frozenset()
+    running = [it for it in nodes if it not in stopped]
+    sides = (connected(cut, running, it) for it in running)
     return next((it for it in sides if len(nodes) / 2 < len(it) < len(nodes)), frozenset())
 
 
-def _cut_links(faults: Sequence[FaultRecord]) -> set[tuple[object, object]]:
-    cut: set[tuple[object, object]] = set()
-    for fault in faults:
-        drops = fault.resolved.get("drops")
-        for receiver, senders in drops.items if isinstance(drops, Record) else ():
-            cut |= {(it, receiver) for it in senders} if isinstance(senders, tuple) else set()
-    return cut
+def cut_links(faults: Sequence[FaultRecord]) -> set[Link]:
+    """The directed links that faults keep cut until they are undone."""
+    return {link for fault in faults for it in fault.lasting(Effect.CUT) for link in it.links}
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,36 +95,29 @@ def isolations(faults: Sequence[FaultRecord], nodes: Collection[str]) -> tuple[I
     """The periods in which nodes had no path to a majority, in order of time.
 
     Returns nothing if the membership changed during the run, because the majority is unknown then.
-    Partitions that begin and heal again and again are left out, because it is not known when their
-    links worked.
     """
-    if any(fault.kind in ("membership", "rivals") for fault in faults):
+    if any(fault.spans(Effect.MEMBERS_CHANGED) for fault in faults):
         return ()
     spans = [
-        (fault.began_ns, healing_ns, fault)
+        (it.start_ns, it.end_ns, fault.id, it.links)
         for fault in faults
-        for healing_ns in (fault.healing_ns or fault.ended_ns,)
-        if fault.kind == "partition"
-        and fault.took_effect.holds
-        and "cuts" not in fault.took_effect.figures
-        and fault.began_ns is not None
-        and healing_ns is not None
+        for it in fault.spans(Effect.CUT)
+        if fault.took_effect.holds and it.end_ns is not None
     ]
     found: list[Isolation] = []
-    edges = sorted({at for began, healing, _ in spans for at in (began, healing)})
-    for since, until in pairwise(edges):
-        active = [(began, fault) for began, healing, fault in spans if began <= since < healing]
-        in_force = [fault for _, fault in active]
+    for since, until in pairwise(sorted({at for it in spans for at in it[:2]})):
+        active = [it for it in spans if it[0] <= since < it[1]]
+        cut = {link for *_, links in active for link in links}
         for node in nodes:
-            if not cut_off(in_force, nodes, node):
+            group = connected(cut, nodes, node)
+            if 2 * len(group) > len(nodes):
                 continue
-            group = reachable(in_force, nodes, node)
             before = next((it for it in found if (it.node, it.until) == (node, since)), None)
             # With two groups one after the other, a node may reach a majority in turn.
             if before is not None and 2 * len(before.group | group) <= len(nodes):
                 found.remove(before)
                 found.append(replace(before, group=before.group | group, until=until))
             else:
-                last = max(active, key=lambda pair: pair[0])[1]
-                found.append(Isolation(last.id, node, group, since, until))
+                _, _, last, _ = max(active, key=lambda it: it[0])
+                found.append(Isolation(last, node, group, since, until))
     return tuple(sorted(found, key=lambda it: it.since))

@@ -17,6 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
+from harness.core.effects import EffectLog
 from harness.core.errors import HarnessError, LoadOver
 from harness.core.faults import (
     TOO_LATE,
@@ -34,6 +35,7 @@ from harness.core.units import SECOND
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
 from harness.engine.overtime import Overtime
+from harness.engine.recorder import Recorder
 
 BEGIN_LIMIT_S = 60.0
 PROVE_LIMIT_S = 30.0
@@ -167,7 +169,8 @@ class Injector:
         Nothing is counted if this would delay the fault, or while other faults are active.
         """
         network = self.cluster.network
-        needed = step.fault.kind == "partition" or not isinstance(self.target, HasLeader)
+        nemesis = self.nemeses[step.fault.kind]
+        needed = getattr(nemesis, "needs_traffic", False) or not isinstance(self.target, HasLeader)
         left_s = (step.at_ns - self.journal.now()) / SECOND
         if not isinstance(network, CountsTraffic) or not needed or left_s < TRAFFIC_S:
             return {}
@@ -193,20 +196,12 @@ class Injector:
 
     async def _step(self, step: FaultStep, traffic: Mapping[Link, int], hold: Hold | None) -> None:
         fault = self.nemeses[step.fault.kind].fault(step.fault)
+        log, kind = EffectLog(self.journal.now), step.fault.kind
+        cluster = Recorder(self.cluster, log).cluster
         context = FaultContext(
-            self.cluster, self.target, step.id, self.claims, traffic, self._time.left_s, self.burst
+            cluster, self.target, step.id, self.claims, traffic, self._time.left_s, self.burst, log
         )
-        record = FaultRecord(
-            id=step.id,
-            kind=step.fault.kind,
-            asked_ns=step.at_ns,
-            began_ns=None,
-            ended_ns=None,
-            words=step.fault.kind,
-            resolved={},
-            bit=_NOT_YET,
-            healed=_NOT_YET,
-        )
+        record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, {}, _NOT_YET, _NOT_YET)
         self._in_force.add(step.id)
         try:
             record = await self._begin(fault, context, record)
@@ -237,16 +232,18 @@ class Injector:
             words = str(error) or f"no answer within {self._limit_s(BEGIN_LIMIT_S):.0f} s"
             record = replace(record, bit=failed, error=f"not injected: {words}")
         else:
+            began_ns = self.journal.since_origin(resolved.at_ns)
             record = replace(
-                record,
-                began_ns=self.journal.since_origin(resolved.at_ns),
-                words=resolved.words,
-                resolved=resolved.data,
+                record, began_ns=began_ns, words=resolved.words, resolved=resolved.data
             )
+            context.effects.spans += resolved.effects
         if record.began_ns is not None and not self._begun:
             self._begun = True
             self.journal.phase("faults")
-        self.records[record.id] = record
+        return self._store(record, context.effects)
+
+    def _store(self, record: FaultRecord, log: EffectLog) -> FaultRecord:
+        record = self.records[record.id] = replace(record, effects=record.timed(log.spans))
         self.journal.fault(record)
         return record
 
@@ -275,11 +272,6 @@ class Injector:
         else:
             self._not_undone.append((fault, context, record))
             trouble = "; ".join(filter(None, [trouble, f"not undone: {healed.words}"]))
-        effect = record.took_effect
-        if effect is _NOT_YET:
-            effect = UNCHECKED
-        record = replace(
-            record, ended_ns=self.journal.now(), bit=effect, healed=healed, error=trouble
-        )
-        self.records[record.id] = record
-        self.journal.fault(record)
+        effect = UNCHECKED if record.took_effect is _NOT_YET else record.took_effect
+        record = replace(record, bit=effect, healed=healed, error=trouble)
+        self._store(replace(record, ended_ns=self.journal.now()), context.effects)

@@ -12,15 +12,14 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any
 
 from harness.core.cluster import Cluster, ProcessState
 from harness.core.errors import HarnessError
 from harness.core.last_words import log_size
 from harness.core.tasks import shielded
 from harness.engine.exits import Exits
-
-T = TypeVar("T")
+from harness.engine.views import view_of
 
 POLL_S = 0.25
 SETTLED_S = 3.0
@@ -113,18 +112,3 @@ class ProcessWatch:
 
     def _log_size(self, node: str) -> int:
         return log_size(self._real.home(node) / "log.txt")
-
-
-def view_of(real: T, **own: object) -> T:
-    """An object with the attributes of ``real``, some of which ``own`` replaces.
-
-    Its class has every attribute, because ``isinstance`` with a protocol ignores ``__getattr__``.
-    """
-
-    def attribute(name: str) -> object:
-        if name in own:
-            return property(lambda _: own[name])
-        return property(lambda _: getattr(real, name))
-
-    names = (it for it in dir(real) if not it.startswith("__") and hasattr(real, it))
-    return cast(T, type(type(real).__name__, (), {it: attribute(it) for it in names})())

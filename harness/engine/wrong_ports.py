@@ -12,7 +12,7 @@ from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.last_words import fatal_line, lines_since, quoted
 from harness.core.protocols import Target
-from harness.engine.process_watch import view_of
+from harness.engine.views import view_of
 
 NOTE_S = 5.0
 """When the user gets a hint. The wait continues, because some servers open their port late."""

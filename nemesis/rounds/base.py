@@ -18,13 +18,13 @@ from typing import TypeVar
 
 from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import BARE_MAJORITY, Proof
+from harness.core.faults import BARE_MAJORITY, Effect, Proof
 from harness.core.protocols import FaultContext, HasCompaction, HasLeader, NodeStatus, Resolved
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import CrashRiskFault
-from harness.nemesis.faults import REFUSED, Ms, let_go, state_of, stop, until, wait_to_begin
+from harness.nemesis.faults import REFUSED, Ms, having, let_go, state_of, stop, until, wait_to_begin
 from harness.nemesis.links import COUNTERS, grown
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
@@ -179,7 +179,8 @@ class SteeringFault(RoundsFault):
         self.before = await context.cluster.network.shaped()
         self._began = asyncio.get_running_loop().time()
         self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
-        return Resolved(self.what, {"nodes": self.nodes})
+        effects = having(self.nodes, Effect.INTERRUPTED)
+        return Resolved(self.what, {"nodes": self.nodes}, effects=effects)
 
     async def turn(self, context: FaultContext) -> NodeStatus | None:
         """The leader, if there is one and it is this fault's turn."""

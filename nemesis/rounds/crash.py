@@ -15,13 +15,13 @@ from typing import Literal
 
 from harness.core.cluster import PowerControl, StallsDisks
 from harness.core.errors import EnvironmentFailure
-from harness.core.faults import Proof
+from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.rng import derive
 from harness.core.tasks import shielded
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
-from harness.nemesis.faults import Ms, stop, until
+from harness.nemesis.faults import Ms, having, stop, until
 from harness.nemesis.planner import Draft, Family, log_uniform
 from harness.nemesis.rounds.base import RoundsFault, compact
 from harness.nemesis.selectors import DOWN
@@ -71,7 +71,8 @@ class CrashFault(RoundsFault):
         self.tasks.append(asyncio.create_task(self._provoke(context)))
         what = {"kill": "SIGKILL", "power": "power lost", "mixed": "SIGKILL or power lost"}
         data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
-        return Resolved(f"{what[self.how]} between two file operations", data)
+        effects = having(self.nodes, Effect.INTERRUPTED)
+        return Resolved(f"{what[self.how]} between two file operations", data, effects=effects)
 
     async def _provoke(self, context: FaultContext) -> None:
         rng = derive(self.seed, "provoke")

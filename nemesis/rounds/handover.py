@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, Literal
 
+from harness.core.faults import Effect
 from harness.core.protocols import (
     FaultContext,
     HasTransfer,
@@ -21,7 +22,7 @@ from harness.core.protocols import (
     Target,
     Variant,
 )
-from harness.nemesis.faults import REFUSED
+from harness.nemesis.faults import REFUSED, having
 from harness.nemesis.rounds.base import ASK_S, POLL_S, Steering, SteeringFault, await_system
 from harness.nemesis.shapes import around, between
 
@@ -49,7 +50,9 @@ class HandoverFault(SteeringFault):
             await self.finish()  # raises the exception that ended the round
         node = self.chosen.result()
         state = "is not heard" if self.how == "mute" else "is cut off"
-        return Resolved(f"leadership offered to {node}, which {state}", {"nodes": (node,)})
+        words = f"leadership offered to {node}, which {state}"
+        effects = having((node,), Effect.INTERRUPTED, Effect.CONFINED)
+        return Resolved(words, {"nodes": (node,)}, effects=effects)
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         target = context.target

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from random import Random
 
 from harness.core.errors import NodeFailure
+from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.core.reference_counts import NO_WRITES
 from harness.nemesis.rounds.base import Steering, SteeringFault
@@ -41,6 +42,7 @@ class IdleFault(SteeringFault):
         await self.hold(context, ())
         await asyncio.sleep(WRITING_S)
         context.take(NO_WRITES, self.order)
+        context.effects.begin(Effect.NO_WRITES)
         try:
             await self._disturb(context, rng, leader)
             await self.hold(context, ())
@@ -48,6 +50,7 @@ class IdleFault(SteeringFault):
             self.counts["recoveries"] += await self.require(context, (), lambda: _ready(context))
         finally:
             context.release(NO_WRITES)
+            context.effects.end(Effect.NO_WRITES)
 
     async def _disturb(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         node = self.followers(rng, leader.node)[0]

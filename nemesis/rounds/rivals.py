@@ -18,7 +18,13 @@ from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, HasCompaction, HasMembership, NodeStatus, Variant
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
-from harness.nemesis.membership import CHANGING, all_vote, allow_exits, membership_of, try_all_vote
+from harness.nemesis.membership import (
+    CHANGING,
+    all_vote,
+    announce_change,
+    membership_of,
+    try_all_vote,
+)
 from harness.nemesis.rounds.base import (
     ASK_S,
     POLL_S,
@@ -81,7 +87,7 @@ class RivalsFault(SteeringFault):
             return None
         self.changed = True
         context.claims.of(NO_VOTE).take(MEMBERS, self.order)
-        allow_exits(context, self.order)
+        announce_change(context, self.order)
         return leader
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:

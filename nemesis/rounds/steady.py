@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 
 from harness.core.cluster import RemovesJitter
@@ -62,7 +62,7 @@ class FailoverFault(KillFault):
         await asyncio.sleep(SETTLE_S)
         killed = await super().begin(context)
         words = f"all links take exactly {self.latency_ms} ms; {killed.words}"
-        return Resolved(words, killed.data, killed.at_ns)
+        return replace(killed, words=words)
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for the next leader. Checks that there was no jitter."""

@@ -13,6 +13,7 @@ from harness.checker.checks.healthy_majority import Window, windows
 from harness.checker.checks.results import counted, listed, result_of
 from harness.core import findings
 from harness.core.columns import between, of_form
+from harness.core.faults import Effect
 from harness.core.operations import MISMATCH, READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.steps import only_reads
@@ -58,7 +59,7 @@ class AvailabilityCheck:
         catching_up = CatchingUp(evidence)
         # After the last write was called, no answer is due.
         last = writes[-1].start if writes else 0
-        if any(it.kind == "idle" for it in evidence.faults):
+        if any(it.spans(Effect.NO_WRITES) for it in evidence.faults):
             last = max([last, *(it.start for it in reads if not it.final)])
         for window in windows(evidence.faults, evidence.nodes, last):
             if window.until - window.since < bound:

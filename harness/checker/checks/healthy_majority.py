@@ -6,22 +6,13 @@ import itertools
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import inf
-from typing import Any
 
-from harness.core.faults import BARE_MAJORITY, FaultRecord
-from harness.core.reachability import reachable
+from harness.core.faults import Effect, EffectSpan, FaultRecord
+from harness.core.old_effects import in_turn
+from harness.core.reachability import connected
 
-STOPS = frozenset({"kill", "pause", "power", "restart", "steady", "handover"})
-"""Faults that stop only the nodes that they name. All other nodes stay healthy."""
-
-HARMLESS = frozenset({"snapshot"})
-"""Faults during which every node must serve as usual."""
-
-REQUESTS = frozenset({"membership", "transfer"})
-"""Faults whose requests may have had an effect even if the fault never began."""
-
-WITHOUT_VOTE = ("remove", "learner", "replace")
-"""Variants of ``membership`` whose nodes are certainly no voters while the fault is in force."""
+HARMS = (Effect.CONFINED, Effect.DOWN, Effect.PAUSED, Effect.CUT, Effect.DISK_FAILING)
+"""The effects whose nodes and links are not healthy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +34,16 @@ class Window:
 
 @dataclass(frozen=True, slots=True)
 class _Span:
-    """A period in which a fault may have had an effect. ``removed`` nodes were no voters in it."""
+    """A period in which a fault may have had an effect.
 
-    since: int
+    Attributes:
+        harms: everything that the fault did in this period. None if that is unknown.
+        removed: nodes that were no voters.
+    """
+
+    since: float
     until: float
-    fault: FaultRecord
+    harms: Sequence[EffectSpan] | None = None
     removed: tuple[str, ...] = ()
 
 
@@ -57,7 +53,7 @@ def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) 
     A period ends only if the voters, the healthy nodes or the links between them change, because
     only that can require another election.
     """
-    spans = list(_spans(faults))
+    spans = [it for fault in in_turn(faults) for it in _spans(fault)]
     edges = {0, until_ns, *(int(at) for it in spans for at in (it.since, it.until) if at < inf)}
     found: list[Window] = []
     for since, until in itertools.pairwise(sorted(it for it in edges if 0 <= it <= until_ns)):
@@ -70,42 +66,22 @@ def windows(faults: Sequence[FaultRecord], nodes: Sequence[str], until_ns: int) 
     return found
 
 
-def _spans(faults: Sequence[FaultRecord]) -> Iterator[_Span]:
-    changes = [it for it in faults if it.kind == "membership"]
-    for fault in faults:
-        only_waited = fault.began_ns is None and fault.is_too_late and fault.kind not in REQUESTS
-        if only_waited or fault.kind in HARMLESS:
-            continue
-        until = fault.ended_ns if fault.ended_ns is not None and fault.healed.holds else inf
-        if fault.kind != "membership":
-            yield from _parts(fault, until)
-            continue
-        yield _Span(_first_request_ns(fault, changes), until, fault)
-        if fault.began_ns is not None and fault.resolved.get("how") in WITHOUT_VOTE:
-            healing_ns = fault.healing_ns or fault.ended_ns or inf
-            yield _Span(fault.began_ns, healing_ns, fault, fault.hit)
-
-
-def _parts(fault: FaultRecord, until: float) -> Iterator[_Span]:
-    """Splits a fault at the periods in which it only stopped some nodes."""
-    since = began = fault.began_ns or fault.asked_ns
-    periods: Any = fault.took_effect.figures.get(BARE_MAJORITY, ())
-    for start, end, down in periods:
-        yield _Span(since, began + start, fault)
-        since = began + end
-        if down:
-            yield _Span(began + start, since, replace(fault, kind="kill", resolved={"nodes": down}))
-    yield _Span(since, until, fault)
-
-
-def _first_request_ns(fault: FaultRecord, changes: Sequence[FaultRecord]) -> int:
-    """The earliest time at which a membership fault can have asked for a change.
-
-    It waits for the earlier ones. Their end may be that of a second attempt to undo them.
-    """
-    latest_ns = fault.began_ns or fault.healing_ns or fault.asked_ns
-    ends = (at for it in changes if it is not fault for at in (it.healing_ns, it.ended_ns))
-    return max([fault.asked_ns, *(at for at in ends if at is not None and at < latest_ns)])
+def _spans(fault: FaultRecord) -> Iterator[_Span]:
+    """Splits the time of a fault into the periods in which it was confined, and the others."""
+    effects = fault.spans()
+    if fault.began_ns is None and fault.is_too_late and not effects:
+        return  # It has only waited.
+    since: float = min([fault.began_ns or fault.asked_ns, *(it.start_ns for it in effects)])
+    for confined in sorted(fault.spans(Effect.CONFINED), key=lambda it: it.start_ns):
+        period = confined.start_ns, confined.end_ns or inf
+        harms = [it for it in effects if it.kind in HARMS and it.overlaps(*period)]
+        # A cut that is not proven may have hit other links.
+        if fault.took_effect.holds or not any(it.links for it in harms):
+            yield from (_Span(since, confined.start_ns), _Span(*period, harms))
+            since = max(since, period[1])
+    yield _Span(since, fault.ended_ns if fault.ended_ns is not None and fault.healed.holds else inf)
+    for it in fault.spans(Effect.VOTE_LOST):
+        yield _Span(it.start_ns, it.end_ns or inf, (it,), it.nodes)
 
 
 def _window(since: int, until: int, spans: Sequence[_Span], nodes: Sequence[str]) -> Window | None:
@@ -117,23 +93,19 @@ def _window(since: int, until: int, spans: Sequence[_Span], nodes: Sequence[str]
     A node that is being removed or added counts as a voter that is not healthy. So the group is a
     majority whether or not the change is committed.
     """
-    affected: set[str] = set()
-    partitions: list[FaultRecord] = []
-    for fault in (it.fault for it in spans):
-        if (fault.kind in STOPS or fault.kind == "membership") and fault.hit:
-            affected.update(fault.hit)
-        elif fault.kind == "partition" and "drops" in fault.resolved and fault.took_effect.holds:
-            partitions.append(fault)
-        else:
-            return None
+    if any(it.harms is None for it in spans):
+        return None
+    harms = [harm for it in spans for harm in it.harms or ()]
+    affected = {node for it in harms for node in it.nodes}
+    links = {link for it in harms for link in it.links}
     voters = frozenset(nodes).difference(*(it.removed for it in spans))
     free = [node for node in nodes if node not in affected]
     pairs = itertools.combinations(free, 2)
-    cut = {pair for pair in pairs if len(reachable(partitions, pair, pair[0])) < 2}
+    cut = {pair for pair in pairs if pair in links or pair[::-1] in links}
     groups = itertools.combinations(free, len(voters) // 2 + 1)
     linked = next((it for it in groups if cut.isdisjoint(itertools.combinations(it, 2))), None)
     if linked is None:
         return None
-    healthy = reachable(partitions, free, linked[0])
+    healthy = connected(links, free, linked[0])
     inner = frozenset(pair for pair in cut if healthy.issuperset(pair))
     return Window(since, until, healthy, voters, inner)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from harness.checker.checks.results import anomaly, counted, result_of
 from harness.core import findings
 from harness.core.columns import FOREVER, between, of_form
+from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.reachability import Isolation, isolations
@@ -36,8 +37,7 @@ class QuorumCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check. The time is linear in the number of operations."""
-        # Without ``healing_ns`` it is not known when the links began to work again.
-        faults = [it for it in evidence.faults if it.kind != "partition" or it.healing_ns]
+        faults = [it for it in evidence.faults if it.spans(Effect.MEMBERS_CHANGED) or _is_known(it)]
         periods = isolations(faults, evidence.nodes)
         operations = evidence.history.operations
         asked = {it.index: (it, period) for period in periods for it in _within(operations, period)}
@@ -49,6 +49,11 @@ class QuorumCheck:
         scope = f"{counted(called, 'operation')} at {isolated}"
         figures = {"cuts": len(periods), "asked": called, IDLE: not called}
         return result_of(self.name, iter(found), scope, None, figures)
+
+
+def _is_known(fault: FaultRecord) -> bool:
+    """Whether a fault did nothing unrecorded, and it is known when its links worked again."""
+    return bool(fault.lasting(Effect.CONFINED) and fault.healing_ns)
 
 
 def _within(operations: Sequence[Operation], period: Isolation) -> list[Operation]:

@@ -25,6 +25,15 @@ def how_ended(fault: FaultRecord) -> str:
     return "shut down" if fault.spans(Effect.SHUT_DOWN) else "killed"
 
 
+def restarted_by(record: RunRecord, fault: FaultRecord) -> tuple[str, ...]:
+    """The nodes of a fault whose servers were down at some time during it."""
+    since, until = fault.asked_ns, fault.ended_ns or record.duration_ns
+    roles = (it for it in record.roles if it.start <= until and since < it.end)
+    down = {*fault.nodes_with(Effect.DOWN), *(it.node for it in roles if it.role == "down")}
+    maybe = fault.nodes_with(Effect.DOWN, Effect.RESTARTED, Effect.DISK_EMPTIED)
+    return tuple(node for node in maybe if node in down)
+
+
 def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ...]:
     """Says which node answered an operation, in which role, and whether it was cut off.
 

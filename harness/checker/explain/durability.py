@@ -14,17 +14,15 @@ from math import comb, inf
 from harness.checker.checks.counters import ADDS
 from harness.checker.checks.writes import written_value
 from harness.checker.explain.lost import losses
-from harness.core.faults import FaultRecord
+from harness.core.effects import DATA_LOSS
+from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
 from harness.core.operations import BLIND, CHANGES, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import Value
 
-CRASHES = frozenset({"kill", "power"})
-"""Faults that end a server. A paused server keeps its memory."""
-
-DAMAGE = frozenset({"disk", "membership"})
-"""Faults that may remove data from disks, and so may be the reason for a loss themselves."""
+DAMAGE = (*DATA_LOSS, Effect.DISK_FAILING, Effect.MEMBERS_CHANGED)
+"""Effects that may remove data from disks, and so may be the reason for a loss themselves."""
 
 
 def crashes_that_lost_data(record: RunRecord, accident: float) -> tuple[FaultRecord, ...]:
@@ -35,7 +33,7 @@ def crashes_that_lost_data(record: RunRecord, accident: float) -> tuple[FaultRec
     the chance that this is a coincidence is at most ``accident``.
     """
     crashes = crashes_of_all(record)
-    if not crashes or any(fault.kind in DAMAGE for fault in record.faults):
+    if not crashes or any(fault.spans(*DAMAGE) for fault in record.faults):
         return ()
     times = [until for until, _ in crashes]
     lost, kept = _fates(record.history.operations, times[-1])
@@ -67,15 +65,14 @@ def crashes_of_all(record: RunRecord) -> list[tuple[float, FaultRecord]]:
     """
     leader = only_leader(record)
     nodes = {leader} if leader else {*record.plan.nodes} if record.plan else set()
-    crashes = [it for it in record.faults if it.kind in CRASHES and it.took_effect.holds]
-    found: list[tuple[float, FaultRecord]] = []
-    for last in crashes:
-        at_ns = last.began_ns or 0
-        restarts = {it.id: it.healing_ns or it.ended_ns or inf for it in crashes}
-        active = [it for it in crashes if it.in_force(at_ns) and at_ns < restarts[it.id]]
-        if nodes and nodes <= {node for it in active for node in it.hit}:
-            found.append((min(restarts[it.id] for it in active), last))
-    return sorted(found, key=lambda pair: pair[0])
+    proven = (it for it in record.faults if it.took_effect.holds)
+    crashes = [(it, fault) for fault in proven for it in fault.spans(Effect.DOWN)]
+    found: dict[float, FaultRecord] = {}
+    for last, fault in crashes:
+        active = [it for it, _ in crashes if it.start_ns <= last.start_ns <= (it.end_ns or inf)]
+        if nodes and nodes <= {node for it in active for node in it.nodes}:
+            found.setdefault(min(it.end_ns or inf for it in active), fault)
+    return sorted(found.items())
 
 
 def _fates(

@@ -8,25 +8,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
+from itertools import permutations, zip_longest
 
 from harness.checker.checks.results import counted
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import BLIND, READS, History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
+from harness.core.reachability import cut_links
 from harness.core.run import Adequacy, RunRecord
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.histories.guesses.statuses import Status, status_of
 from harness.runs.judge import transaction_adequacy
-
-STOPPING = frozenset(
-    {"kill", "pause", "power", "churn", "crash"}
-    | {"comeback", "deposed", "survivors", "bounce", "handover", "steady"}
-    | {"unaware", "rivals", "laggard", "idle", "stalemate", "backlog", "shuffle"}
-)
-"""Faults that stop the server of each node that they hit, or cut the node off from all others."""
 
 MAX_INEFFECTIVE_SHARE = 0.1
 """If a larger share of the faults has no effect, the run is inconclusive.
@@ -75,10 +69,10 @@ def adequacy(record: RunRecord) -> Adequacy:
     if record.noticed is not None and record.noticed.stopped:
         # The live check ended the run because of a violation, so enough was tested.
         return Adequacy((), figures)
-    return Adequacy(tuple(_reasons(record, figures)), figures)
+    return Adequacy((*_about_history(record, figures), *_about_faults(record, figures)), figures)
 
 
-def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:  # noqa: C901
+def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     spec = record.plan.spec if record.plan else RunSpec()
     if not figures["ok"]:
         yield nothing_succeeded(figures["operations"])
@@ -97,6 +91,10 @@ def _reasons(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:  # no
             f"the final read of {gone[0].call.key} failed with “{gone[0].error}”, so its data may "
             "be lost. The client must return None if a key has no value"
         )
+
+
+def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
+    spec = record.plan.spec if record.plan else RunSpec()
     asked = record.plan.spec.nemeses if record.plan else ()
     # The end of the load often stops a fault. That counts only if its nemesis had no other.
     in_time = {fault.kind for fault in record.faults if not fault.is_too_late}
@@ -163,9 +161,13 @@ def _too_few_writes(record: RunRecord) -> str:
 
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
     """Whether a fault stopped at least this number of servers, or separated all of them."""
-    if fault.kind == "partition":
-        return fault.resolved.get("shape") == "all"
-    return fault.kind in STOPPING and len({*nodes} & {*fault.hit}) >= number
+    separated = len(nodes) > 1 and cut_links([fault]).issuperset(permutations(nodes, 2))
+    return separated or len(_silenced(fault).intersection(nodes)) >= number
+
+
+def _silenced(fault: FaultRecord) -> frozenset[str]:
+    """The nodes that a fault kept from sending or writing."""
+    return fault.kept_stopped.union(fault.nodes_with(Effect.INTERRUPTED))
 
 
 def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
@@ -177,7 +179,7 @@ def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
         return False
     effective = [it for it in faults if it.took_effect.holds]
     return any(it.kind == fault.kind for it in effective) and any(
-        it.kind in STOPPING and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
+        _silenced(it) and (it.in_force(fault.began_ns) or fault.in_force(it.began_ns or 0))
         for it in effective
     )
 

@@ -14,8 +14,8 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.checker.explain.disk_faults import restarted_by
-from harness.core.faults import FaultRecord, FaultSpec, FaultStep
+from harness.checker.explain.circumstances import restarted_by
+from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.selectors import leader_first
@@ -90,10 +90,12 @@ def _with_plain_restart(
     The servers stay down for the time of the fault, or start again at once.
     """
     nodes, hit = record.plan.nodes if record.plan else (), restarted_by(record, fault)
-    if fault.kind == "kill" or not hit:
+    effects = [it for it in fault.spans() if it.kind is not Effect.CONFINED]
+    if not hit or effects == fault.lasting(Effect.DOWN):  # It already is a plain kill.
         return
     step = next(it for it in schedule if it.id == fault.id)
-    in_turn = fault.kind not in ("disk", "power") and step.fault.params.get("how") != "late"
+    starts = {fault.spans(node=it)[0].start_ns for it in hit}
+    in_turn = len(starts) > 1 or bool(fault.spans(Effect.INTERRUPTED))
     turn_ns = step.duration_ns // len(hit) if in_turn else 0
     for duration_ns in (turn_ns or step.duration_ns, QUICK_RESTART_NS):
         kills = [

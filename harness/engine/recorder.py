@@ -1,0 +1,83 @@
+"""Records the effects of a fault where it acts on the cluster, so that it need not declare them.
+
+Only calls that succeed are recorded. An effect on a server or a disk begins before its call,
+because the server may notice it before the call returns. A cut begins after its call, because
+checks rely on the links being cut during the whole span.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any, TypeVar
+
+from harness.core.cluster import Cluster, DiskTrouble, HasDisks, Link
+from harness.core.effects import Effect, EffectLog, EffectSpan
+from harness.engine.views import view_of
+
+T = TypeVar("T")
+Act = Callable[..., Awaitable[Any]]
+
+BEGINS = {
+    "kill": (Effect.DOWN,),
+    "stop": (Effect.DOWN, Effect.SHUT_DOWN),
+    "power_off": (Effect.DOWN, Effect.POWER_LOST),
+    "change_version": (Effect.RESTARTED,),
+    "pause": (Effect.PAUSED,),
+    "wipe": (Effect.DISK_EMPTIED,),
+}
+ENDS = {
+    "start": (Effect.DOWN, Effect.SHUT_DOWN, Effect.POWER_LOST),
+    "resume": (Effect.PAUSED,),
+    "repair": (Effect.DISK_DAMAGED, Effect.TAIL_LOST),
+}
+"""Methods that act on one node → the effects that they begin (``BEGINS``) or end."""
+
+
+class Recorder:
+    """Writes to ``log`` what one fault does through the attribute ``cluster``."""
+
+    def __init__(self, cluster: Cluster, log: EffectLog) -> None:
+        self._log = log
+        self._cuts: dict[str, list[Link]] = {}
+        parts = ["processes", "network", *["disks"] * isinstance(cluster, HasDisks)]
+        self.cluster = view_of(cluster, **{it: self._view(getattr(cluster, it)) for it in parts})
+
+    def _view(self, part: T) -> T:
+        wrappers: dict[str, Act] = {it: partial(self._on_node, it) for it in BEGINS | ENDS}
+        wrappers |= {"cut": self._cut, "damage": self._damage, "trouble": self._trouble}
+        offered = (it for it in wrappers if hasattr(part, it))
+        return view_of(part, **{it: partial(wrappers[it], getattr(part, it)) for it in offered})
+
+    async def _on_node(self, name: str, act: Act, /, node: str, *more: Any, **named: Any) -> Any:
+        at_ns = self._log.now()
+        for kind in ENDS.get(name, ()):
+            self._log.end(kind, (node,))
+        result = await act(node, *more, **named)
+        self._log.spans += [EffectSpan(it, (node,), (), at_ns) for it in BEGINS.get(name, ())]
+        return result
+
+    async def _cut(
+        self, act: Act, /, owner: str, drops: Mapping[str, frozenset[str]], **named: Any
+    ) -> None:
+        self._log.end(Effect.CUT, links=self._cuts.pop(owner, ()))
+        await act(owner, drops, **named)
+        if links := [(it, to) for to, senders in drops.items() for it in senders]:
+            self._cuts[owner] = links
+            self._log.begin(Effect.CUT, links=links)
+
+    async def _damage(self, act: Act, /, node: str, how: str) -> Any:
+        at_ns = self._log.now()
+        if (place := await act(node, how)) is not None:
+            kinds = [Effect.DISK_DAMAGED, *[Effect.TAIL_LOST] * (how in ("truncate", "torn"))]
+            self._log.spans += [EffectSpan(it, (node,), (), at_ns, detail=place) for it in kinds]
+        return place
+
+    async def _trouble(self, act: Act, /, node: str, trouble: DiskTrouble) -> None:
+        at_ns = self._log.now()
+        await act(node, trouble)
+        fails = trouble.full or trouble.read_only or trouble.broken or trouble.loses_sync
+        for kind, is_on in ((Effect.DISK_FAILING, fails), (Effect.SYNC_LOST, trouble.loses_sync)):
+            self._log.end(kind, (node,))
+            if is_on:
+                self._log.spans.append(EffectSpan(kind, (node,), (), at_ns))

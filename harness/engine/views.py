@@ -1,0 +1,22 @@
+"""Views of a cluster, with which the engine observes the calls of faults and targets."""
+
+from __future__ import annotations
+
+from typing import TypeVar, cast
+
+T = TypeVar("T")
+
+
+def view_of(real: T, **own: object) -> T:
+    """An object with the attributes of ``real``, some of which ``own`` replaces.
+
+    Its class has every attribute, because ``isinstance`` with a protocol ignores ``__getattr__``.
+    """
+
+    def attribute(name: str) -> object:
+        if name in own:
+            return property(lambda _: own[name])
+        return property(lambda _: getattr(real, name))
+
+    names = (it for it in dir(real) if not it.startswith("__") and hasattr(real, it))
+    return cast(T, type(type(real).__name__, (), {it: attribute(it) for it in names})())
