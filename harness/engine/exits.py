@@ -173,5 +173,7 @@ def _more(count: int) -> str:
 
 def _anomaly(crash: Exit) -> Anomaly:
     sentence = f"{crash}."
-    log = [f"Log of {crash.node}: {line.strip()}" for line in crash.lines]
-    return Anomaly(findings.SERVER_CRASHED, sentence, at_ns=crash.at_ns, steps=(sentence, *log))
+    steps = (sentence, *(f"Log of {crash.node}: {line.strip()}" for line in crash.lines))
+    return Anomaly(
+        findings.SERVER_CRASHED, sentence, at_ns=crash.at_ns, steps=steps, nodes=(crash.node,)
+    )

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.core.faults import FaultRecord, FaultStep
-from harness.core.operations import OR_PEER, READS, Operation, is_answer
+from harness.core.operations import OR_PEER, Operation, is_answer
 from harness.core.plan import Plan, RunSpec
 from harness.core.reachability import spared_majority
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -81,7 +81,7 @@ def _acknowledged(
 ) -> Iterator[int]:
     """The times at which the nodes acknowledged writes that began after ``since_ns``."""
     for it in operations:
-        acknowledged = it.call.f not in READS and is_answer(it.outcome, it.error)
+        acknowledged = it.call.function.changes and is_answer(it.outcome, it.error)
         there = (it.node or "").removesuffix(OR_PEER) in nodes
         if acknowledged and there and it.start >= since_ns and it.end is not None:
             yield it.end

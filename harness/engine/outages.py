@@ -130,4 +130,6 @@ def _anomaly(outage: Outage, limit: str) -> Anomaly:
         sentence,
         steps=(*(f"Clients got {count:,} × “{error}”." for error, count in errors), sentence),
         at_ns=outage.since,
+        nodes=(outage.node,) if outage.node else (),
+        unserved=outage.kind,
     )

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from harness.core import findings
 from harness.core.cluster import Cluster, HasDisks, Supervised
-from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
 from harness.core.faults import FaultRecord
 from harness.core.last_words import lines_since, quoted, telling_line
 from harness.core.verdict import Anomaly, CheckResult, Verdict
@@ -76,15 +76,16 @@ async def _no_recovery(injector: Injector, limit_s: float, words: str) -> CheckR
         sentence = f"The system did not let the harness undo {_unfinished(left)}"
         sentence += "" if words.endswith(left[0].healed.words) else f"; {words}"
         reason = f"no recovery within {limit_s:.0f} s from {_unfinished(left)}"
+    nodes = named_in(words, cluster.nodes)
     for node in cluster.nodes:
         if await _exits_again(cluster, node):
-            kind = findings.DOES_NOT_START_AGAIN
+            kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
             hit = [f"{it.kind} {it.id}" for it in records if node in it.hit]
             after = f" after {hit[-1]}" if hit else ""
             sentence = f"{node} {kind}{after}"
             steps = (f"{sentence}.", _last_words(cluster, node))
             break
-    anomaly = Anomaly(kind=kind, sentence=sentence, at_ns=injector.journal.now(), steps=steps)
+    anomaly = Anomaly(kind, sentence, at_ns=injector.journal.now(), steps=steps, nodes=nodes)
     figures = {"not_undone": tuple(it.id for it in left)}
     return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
 

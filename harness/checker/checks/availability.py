@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from harness.checker.checks.catching_up import CatchingUp
 from harness.checker.checks.healthy_majority import Window, windows
@@ -14,7 +15,7 @@ from harness.checker.checks.results import counted, listed, result_of
 from harness.core import findings
 from harness.core.columns import between, of_form
 from harness.core.faults import Effect
-from harness.core.operations import MISMATCH, READS, History, Operation, Outcome
+from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
@@ -46,12 +47,13 @@ class AvailabilityCheck:
     """
 
     name = "availability"
+    description = "A cluster with a healthy and connected majority acknowledges writes."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in linear time for each :class:`Window`."""
         bound = max(LEAST_NS, ELECTIONS * evidence.election_ms * MILLISECOND)
-        reads = of_form(evidence.history.operations, lambda it: it.call.f in READS)
-        writes = of_form(evidence.history.operations, lambda it: it.call.f not in READS)
+        reads = of_form(evidence.history.operations, lambda it: it.call.function.reads)
+        writes = of_form(evidence.history.operations, lambda it: it.call.function.changes)
         if TXN in evidence.history.called():
             writes = of_form(writes, lambda it: not only_reads(it.call))
         found: list[Anomaly] = []
@@ -126,7 +128,9 @@ def _stands_still(
 
 
 def _at_a_node(sentence: str, row: Sequence[Operation]) -> Anomaly:
-    return _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
+    anomaly = _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
+    unserved = "read" if row[0].call.function.reads else "write"
+    return replace(anomaly, nodes=(str(row[0].node),), unserved=unserved)
 
 
 def _count(row: Sequence[Operation], noun: str) -> str:

@@ -34,6 +34,7 @@ class QuorumCheck:
     """
 
     name = "answered-alone"
+    description = "A node serves no operation while it has no path to a majority."
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check. The time is linear in the number of operations."""

@@ -109,10 +109,16 @@ def named_by(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     return having(record.history.operations, "index", anomaly.operations)
 
 
+def shows_data(operation: Operation) -> bool:
+    """Whether an operation is a read, or returns stored data as a dequeue does."""
+    function = operation.call.function
+    return function.reads or (function.result and not function.shows_writes)
+
+
 def acknowledged_changes(record: RunRecord) -> Sequence[Operation]:
     """All acknowledged operations that are not reads."""
     operations = record.history.operations
-    return of_form(operations, lambda it: it.call.f not in READS and it.outcome is Outcome.OK)
+    return of_form(operations, lambda it: not shows_data(it) and it.outcome is Outcome.OK)
 
 
 def end_of(operation: Operation) -> int:

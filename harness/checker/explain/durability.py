@@ -17,7 +17,7 @@ from harness.checker.explain.lost import losses
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
-from harness.core.operations import BLIND, CHANGES, Operation, Outcome
+from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import Value
 
@@ -95,7 +95,7 @@ def _fates(
     changes = [
         it
         for it in operations
-        if it.call.f in CHANGES | BLIND
+        if (it.call.function.read_by or it.call.function.blind)
         and it.outcome is not Outcome.FAIL
         and it.call.key in results
     ]

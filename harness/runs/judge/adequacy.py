@@ -13,7 +13,7 @@ from itertools import permutations, zip_longest
 from harness.checker.checks.results import counted
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
 from harness.core.faults import Effect, FaultRecord
-from harness.core.operations import BLIND, READS, History, Operation, Outcome, is_answer
+from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.reachability import cut_links
 from harness.core.run import Adequacy, RunRecord
@@ -145,7 +145,7 @@ def _too_few_writes(record: RunRecord) -> str:
     Empty if there were enough. A script has only the calls that a violation needs, so one write is
     enough for it.
     """
-    writes = of_form(record.history.operations, lambda it: it.call.f not in READS)
+    writes = of_form(record.history.operations, lambda it: it.call.function.changes)
     if TXN in record.history.called():
         writes = of_form(writes, lambda it: not only_reads(it.call))
     succeeded, _, _ = History(writes).outcomes()
@@ -189,17 +189,17 @@ def nothing_compared(operations: Sequence[Operation]) -> str:
 
     Empty if it has both.
     """
-    if all(it.call.f in BLIND for it in operations if it.outcome is Outcome.OK):
+    if all(it.call.function.blind for it in operations if it.outcome is Outcome.OK):
         return "nothing was read, only written"
-    if all(it.call.f in READS for it in operations):
+    if all(it.call.function.reads for it in operations):
         return "nothing was written, only read"
     return ""
 
 
 def no_read_answered(operations: Sequence[Operation]) -> str:
     """A message that there were reads, but only writes succeeded. Empty if this is not so."""
-    blind = all(it.call.f in BLIND for it in operations if it.outcome is Outcome.OK)
-    return "no read succeeded" if blind and any(it.call.f in READS for it in operations) else ""
+    blind = all(it.call.function.blind for it in operations if it.outcome is Outcome.OK)
+    return "no read succeeded" if blind and any(it.call.function.reads for it in operations) else ""
 
 
 def nothing_succeeded(operations: int) -> str:
@@ -241,7 +241,7 @@ def _fault_reasons(fault: FaultRecord) -> Iterator[str]:
 def _final(operations: Sequence[Operation]) -> Sequence[Operation]:
     """The final reads of keys with acknowledged changes. Other keys have nothing to lose."""
     simple = of_form(operations, lambda it: it.call.f != TXN)
-    done = of_form(simple, lambda it: it.call.f not in READS and it.outcome is Outcome.OK)
+    done = of_form(simple, lambda it: it.call.function.changes and it.outcome is Outcome.OK)
     changed = {it.call.key for it in distinct(done, "key")}
     return having(of_form(operations, lambda it: it.final), "key", changed)
 
