@@ -18,10 +18,11 @@ from typing import Protocol
 
 from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, Outcome, is_answer
-from harness.core.protocols import Client, Target, Workload
+from harness.core.protocols import Client, Workload
 from harness.core.steps import changed_keys, read_of
 from harness.core.tasks import first_cause
 from harness.core.values import Value
+from harness.engine.client_source import ClientSource
 from harness.engine.journal import Journal
 from harness.engine.routes import Route
 
@@ -195,7 +196,7 @@ class Worker:
     thread: int
     node: str
     cluster: Cluster
-    target: Target
+    target: ClientSource
     workload: Workload
     journal: Journal
     pace: Pacing

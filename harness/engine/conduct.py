@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from harness.core import findings
-from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
+from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections, ServerSpec
 from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
@@ -22,6 +22,7 @@ from harness.core.operations import function
 from harness.core.plan import Plan
 from harness.core.protocols import (
     ChecksClient,
+    Client,
     ExternalContainers,
     HasLeader,
     HoldsResources,
@@ -99,6 +100,10 @@ class PreparedRun:
         A simulated run uses only this process, and always has the same result.
         """
         return isinstance(self.runtime, OwnsEventLoop)
+
+    def client(self, cluster: Cluster, node: str, process: int) -> Client:
+        """A client with which process ``process`` calls ``node``."""
+        return self.target.client(cluster, node, process)
 
 
 class Watch(Protocol):
@@ -228,7 +233,9 @@ async def conduct(
             if all(record.undone for record in injector.records.values()):
                 await _final_reads(run, cluster, journal)
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
-                    again = ServesAgain(injector, run.workload, plan.spec, starvation, since_ns)
+                    again = ServesAgain(
+                        run, injector, run.workload, plan.spec, starvation, since_ns
+                    )
                     recording.liveness = await again.result(recording.liveness, expected)
             if processes is not None:
                 await processes.look()
@@ -266,6 +273,7 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
         lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
         agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
         reuse=style.reads_everywhere,
+        source=run,
     ).run()
 
 
@@ -309,7 +317,9 @@ async def start(
     """
 
     async def launch(node: str) -> None:
-        await cluster.processes.launch(node, target.server(cluster.place(node)))
+        is_external = isinstance(target, ExternalContainers)  # Such servers have their own command.
+        server = ServerSpec(()) if is_external else target.server(cluster.place(node))
+        await cluster.processes.launch(node, server)
 
     with first_cause():
         async with asyncio.TaskGroup() as group:
@@ -369,7 +379,7 @@ async def _load(
                     thread=thread,
                     node=node,
                     cluster=cluster,
-                    target=run.target,
+                    target=run,
                     workload=workload,
                     journal=journal,
                     pace=pace,
