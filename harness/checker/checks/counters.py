@@ -166,15 +166,8 @@ class CounterHistory:
 
 def count(key: Value, operations: Sequence[Operation]) -> CounterHistory:
     """Collects the additions and reads of one counter."""
-    adds = [
-        (operation, operation.call.value)
-        for operation in operations
-        if operation.call.f in ADDS
-        and operation.outcome is not Outcome.FAIL
-        and isinstance(operation.call.value, int)
-    ]
-    answered = (it for it in operations if it.outcome is Outcome.OK and it.end is not None)
-    reads = [it for it in answered if it.call.f == "read"]
+    adds = [(it, cast("int", it.call.value)) for it in _additions(operations)]
+    reads = [it for it in successful(operations) if it.call.f == "read"]
     growing = all(delta >= 0 for _, delta in adds)
     lost = min((amount for amount, _ in _lacks(operations)), default=0)
     return CounterHistory(key, adds, reads, _Bounds.of(adds), growing, lost)

@@ -51,14 +51,8 @@ class Flow:
 
     def kept(self, before: float) -> list[Operation]:
         """The enqueues that were acknowledged before a time, and whose element never came out."""
-        return [
-            it
-            for value, it in self.entered.items()
-            if it.outcome is Outcome.OK
-            and it.end is not None
-            and it.end < before
-            and value not in self.left
-        ]
+        inside = [it for value, it in self.entered.items() if value not in self.left]
+        return [it for it in successful(inside) if (it.end or 0) < before]
 
     def undrained(self) -> int:
         """How many acknowledged elements may still be in the queue.
@@ -189,10 +183,8 @@ def ending(key: Value, operations: Sequence[Operation]) -> Flow | str:
     last = latest(of_form(successful(dequeues), lambda it: it.result is None), "start")
     if not last:
         return Flow(key)
-    done, taken = (
-        successful(enqueues),
-        of_form(successful(dequeues), lambda it: it.result is not None),
-    )
+    done = successful(enqueues)
+    taken = of_form(successful(dequeues), lambda it: it.result is not None)
     kept = between(unread(done, taken), "end", high=last[0].start - 1)
     # These show whether the queue still changed. One is enough, unless it is part of the drain.
     late = between(taken, "end", low=last[0].start)

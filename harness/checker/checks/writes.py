@@ -114,13 +114,7 @@ def may_be_last(write: Operation, last: Operation) -> bool:
 
 def written_value(write: Operation) -> Value:
     """The value of the key after a write."""
-    match write.call.f, write.call.value:
-        case "cas", (_, new):
-            return _or_none(new)
-        case "delete", _:
-            return None
-        case _, value:
-            return _or_none(value)
+    return None if write.call.f == "delete" else _or_none(written(write))
 
 
 def read_value(read: Operation) -> Value:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.checker.models.model import enumerated
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import BUILT_IN, Operation, Outcome
 from harness.core.units import show_ms
 from harness.core.values import Value, show
 
@@ -31,7 +31,8 @@ def did(operation: Operation, key: Value) -> str:
         case f, _ if f in _PHRASES:
             return _phrase(_PHRASES[f][0], value, key, f)
         case f, asked:
-            answer = "" if operation.result is None else f" with the result {result}"
+            has_result = operation.result is not None or call.function.result
+            answer = f" with the result {result}" if has_result else ""
             return f"ran {f}{'' if asked is None else f' {value}'} on {what}{answer}"
 
 
@@ -58,7 +59,7 @@ def tells_state(operation: Operation) -> bool:
     """Whether the answer of an operation shows the state of the object."""
     f = operation.call.f
     answered = operation.result not in (None, operation.call.value)
-    return f in _READS or (answered and f not in _PHRASES)
+    return f in _READS or operation.call.function.reads or (answered and f not in _PHRASES)
 
 
 def asked(operation: Operation, key: Value) -> str:
@@ -72,7 +73,7 @@ def asked(operation: Operation, key: Value) -> str:
         case f, value if f in _PHRASES:
             return _phrase(_PHRASES[f][1], show(value), key, f)
         case f, value:
-            return f"run {f} {show(value)} on {_object(key, f)}"
+            return f"run {f}{'' if value is None else f' {show(value)}'} on {_object(key, f)}"
 
 
 def had_happened(operation: Operation, subject: Operation | None = None) -> str:
@@ -106,6 +107,8 @@ def had_happened(operation: Operation, subject: Operation | None = None) -> str:
             return f"{who} had acquired the lock{token}"
         case "release", _:
             return f"{who} had released the lock"
+        case f, _ if f not in BUILT_IN and call.function.result:
+            return f"the {f} of {operation.who} had returned {result}"
         case f, _:
             name = "transaction" if f == "txn" else f
             return f"the {name} of {operation.who} had been acknowledged"

@@ -147,31 +147,18 @@ def _number(name: str, options: Options) -> Model:
     return _with_initial(options, make, 0, observed_states(structures.without_added))
 
 
-def _list(name: str, options: Options) -> Model:
-    def make(initial: State) -> Model:
-        if not isinstance(initial, str | tuple):
-            raise UsageError("the initial value of a list must be a list or a text")
-        return structures.appended_list(name, initial)
+def _collection(
+    make: Callable[[str, Any], Model], candidates: Candidates, other: type = tuple
+) -> Callable[[str, Options], Model]:
+    """The factory for a collection. Its initial state is a list, or has the ``other`` type."""
 
-    return _with_initial(options, make, ())
+    def checked(name: str, initial: State) -> Model:
+        if not isinstance(initial, (tuple, other)):
+            words = "a list or a text" if other is str else "a list of its elements"
+            raise UsageError(f"the initial value of {name.partition(':')[0]} must be {words}")
+        return make(name, initial)
 
-
-def _set(name: str, options: Options) -> Model:
-    def make(initial: State) -> Model:
-        if not isinstance(initial, tuple | frozenset):
-            raise UsageError("the initial value of a set must be a list of its elements")
-        return structures.grow_set(name, frozenset(initial))
-
-    return _with_initial(options, make, (), common_elements)
-
-
-def _unordered_queue(name: str, options: Options) -> Model:
-    def make(initial: State) -> Model:
-        if not isinstance(initial, tuple):
-            raise UsageError("the initial value of a queue must be a list of its elements")
-        return structures.unordered_queue(name, initial)
-
-    return _with_initial(options, make, (), structures.first_elements)
+    return lambda name, options: _with_initial(options, partial(checked, name), (), candidates)
 
 
 def _multi_register(name: str, options: Options) -> Model:
@@ -222,10 +209,15 @@ MODELS: Mapping[str, Entry] = {
     "kv-append": Entry(
         "a list for each key: append, put, read (or get, also as concatenated text)",
         _INITIAL,
-        _list,
+        _collection(structures.appended_list, _OBSERVED, str),
         ("register", "append"),
     ),
-    "set": Entry("a set that only grows, for each key: add, read", _INITIAL, _set, ("set",)),
+    "set": Entry(
+        "a set that only grows, for each key: add, read",
+        _INITIAL,
+        _collection(structures.grow_set, common_elements, frozenset),
+        ("set",),
+    ),
     "counter": Entry(
         "a number for each key: add (increment, inc), read",
         {"initial": "the initial value (default: 0); any: unknown"},
@@ -247,18 +239,18 @@ MODELS: Mapping[str, Entry] = {
     "unordered-queue": Entry(
         "a queue without order for each key: enqueue, dequeue (nil: it was empty)",
         _INITIAL,
-        _unordered_queue,
+        _collection(structures.unordered_queue, structures.first_elements),
         ("queue",),
     ),
     "mutex": Entry(
         "a lock for each key: acquire, release",
         _LOCKED,
-        lambda name, options: _mutex(name, options, owned=False),
+        partial(_mutex, owned=False),
     ),
     "owned-mutex": Entry(
         "a lock for each key that only its holder may release: acquire, release",
         _LOCKED,
-        lambda name, options: _mutex(name, options, owned=True),
+        partial(_mutex, owned=True),
     ),
     "fenced-lock": Entry(
         "a lock with increasing tokens for each key: acquire, release (with the token)",

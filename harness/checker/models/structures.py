@@ -7,7 +7,7 @@ distinguish.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from harness.checker.models.initial_states import observed_states
@@ -37,7 +37,7 @@ from harness.checker.models.registers import (
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
 from harness.core.columns import distinct, having, of_form, unmatched
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import EXACT, Value, freeze, show
 
 
@@ -120,7 +120,7 @@ def _merge_unread_lists(actions: Sequence[Action]) -> Callable[[State], State]:
     If reads return text, lists are represented as text. Two lists with the same text give the same
     answers, also after more appends.
     """
-    seen = [action.result for action in actions if action.f == "read" and _answered(action)]
+    seen = _read(actions)
     texts = [result for result in seen if isinstance(result, str)]
     lists = [result for result in seen if isinstance(result, tuple) and result]
     if texts and lists:
@@ -136,6 +136,10 @@ def _merge_unread_lists(actions: Sequence[Action]) -> Callable[[State], State]:
         return held if not length or any(other[:length] == held for other in live) else UNSEEN
 
     return project
+
+
+def _read(actions: Sequence[Action]) -> list[Value]:
+    return [action.result for action in actions if action.f == "read" and _answered(action)]
 
 
 def _answered(action: Action) -> bool:
@@ -163,8 +167,9 @@ def _list_traffic(action: Action, initial: State) -> Traffic:
     return Traffic()
 
 
-def grow_set(name: str, initial: frozenset[Value] = frozenset()) -> Model:
+def grow_set(name: str, elements: Iterable[Value] = ()) -> Model:
     """A set for each key: ``add`` an element, ``read`` all elements."""
+    initial = frozenset(elements)
     model = Model(
         name=name,
         init=initial,
@@ -210,9 +215,7 @@ def _merge_unread_sets(actions: Sequence[Action]) -> Callable[[State], State]:
     This does not change a verdict: a set only grows, so no later answered read can return such a
     set.
     """
-    seen = {
-        _members(action.result) for action in actions if action.f == "read" and _answered(action)
-    }
+    seen = {*map(_members, _read(actions))}
     largest: list[frozenset[Value]] = []
     for members in sorted(seen, key=len, reverse=True):
         if not any(members <= other for other in largest):
@@ -300,9 +303,7 @@ def number(name: str, initial: State = 0) -> Model:
         name=name,
         init=initial,
         step=_counter_step,
-        functions=frozenset(
-            {"read", "get", "write", "put", "delete", "cas", "add", "increment", "inc"}
-        ),
+        functions=PLAIN_READS | {"write", "put", "delete", "cas", "add", "increment", "inc"},
         action=to_action,
         shape=growing_shape,
         project=_merge_unread_numbers,
@@ -354,7 +355,7 @@ def _merge_unread_sums(actions: Sequence[Action]) -> Callable[[State], State]:
     sums above the highest value that was read. If it only falls, they are the sums below the lowest
     one.
     """
-    seen = [action.result for action in actions if action.f == "read" and _answered(action)]
+    seen = _read(actions)
     readings = [result for result in seen if isinstance(result, int | float)]
     deltas = [_delta(action) for action in actions if action.f == "add"]
     highest, lowest = max(readings, default=None), min(readings, default=None)
