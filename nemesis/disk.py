@@ -14,7 +14,7 @@ from functools import partial
 from typing import Literal
 
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks
-from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.errors import UsageError
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
@@ -26,6 +26,7 @@ from harness.nemesis.faults import (
     not_back,
     on_all,
     reasons,
+    required,
     serving,
     state_of,
     until,
@@ -192,9 +193,7 @@ def disks_of(context: FaultContext) -> DiskControl:
     Raises:
         EnvironmentFailure: the cluster does not control its disks.
     """
-    if not isinstance(context.cluster, HasDisks):
-        raise EnvironmentFailure("disk faults are not possible on these nodes")
-    return context.cluster.disks
+    return required(context.cluster, HasDisks, "disk faults are not possible on these nodes").disks
 
 
 @dataclass(kw_only=True)

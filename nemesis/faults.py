@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
-from typing import Annotated, TypeVar
+from typing import Annotated, TypeVar, cast
 
 import msgspec
 
@@ -139,6 +139,17 @@ def not_back(nodes: Iterable[str], words: str = "restarted, but not serving") ->
     """
     names = tuple(nodes)
     return Proof(False, f"{words}: {' '.join(names)}", {NOT_BACK: names})
+
+
+def required(thing: object, protocol: Callable[..., T], otherwise: str) -> T:
+    """Returns a target or a part of a cluster, which must implement an optional protocol.
+
+    Raises:
+        EnvironmentFailure: it does not. ``otherwise`` is the message.
+    """
+    if not isinstance(thing, cast(type, protocol)):
+        raise EnvironmentFailure(otherwise)
+    return cast(T, thing)
 
 
 def having(nodes: Iterable[str], *kinds: Effect) -> tuple[EffectSpan, ...]:

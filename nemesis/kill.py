@@ -21,6 +21,7 @@ from harness.nemesis.faults import (
     on_all,
     one_by_one,
     reasons,
+    required,
     state_of,
     until,
 )
@@ -111,9 +112,8 @@ class PowerFault(KillFault):
     lost_bytes = 0
 
     async def hit(self, processes: ProcessControl, node: str) -> None:
-        if not isinstance(processes, PowerControl):
-            raise EnvironmentFailure("these nodes cannot have a power loss")
-        lost = await processes.power_off(node)
+        power = required(processes, PowerControl, "these nodes cannot have a power loss")
+        lost = await power.power_off(node)
         self.lost_bytes += lost
 
     async def prove(self, context: FaultContext) -> Proof:

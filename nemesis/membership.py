@@ -40,6 +40,7 @@ from harness.nemesis.faults import (
     let_go,
     not_back,
     on_all,
+    required,
     state_of,
     stop,
     until,
@@ -88,9 +89,7 @@ def membership_of(context: FaultContext) -> HasMembership:
     Raises:
         EnvironmentFailure: the target cannot do that.
     """
-    if not isinstance(context.target, HasMembership):
-        raise EnvironmentFailure("the members of this system cannot be changed")
-    return context.target
+    return required(context.target, HasMembership, "the members of this system cannot be changed")
 
 
 @dataclass(kw_only=True)
@@ -157,13 +156,12 @@ class MembersFault(ServerFault):
     async def _empty(self, context: FaultContext) -> None:
         """Kills the servers, removes their data, and restarts them."""
         processes = context.cluster.processes
-        if not isinstance(processes, WipesData):
-            raise EnvironmentFailure("the data of these nodes cannot be removed")
+        data = required(processes, WipesData, "the data of these nodes cannot be removed")
         self.down = self.nodes
         context.take(DOWN, self.nodes)
         for node in self.nodes:
             await processes.kill(node)
-            self.lost[node] = await processes.wipe(node, harness_files(context.target))
+            self.lost[node] = await data.wipe(node, harness_files(context.target))
         await self._start(context)
 
     async def _start(self, context: FaultContext) -> None:

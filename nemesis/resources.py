@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from typing import Literal
 
 from harness.core.cluster import HasResources, Limit, ResourceControl
-from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.errors import UsageError
 from harness.core.protocols import FaultContext, Variant
 from harness.core.values import Value
 from harness.nemesis.disk import ShortageFault, TroubleFault, draw_few
+from harness.nemesis.faults import required
 from harness.nemesis.planner import Draft, Family
 
 
@@ -62,9 +63,8 @@ def resources_of(context: FaultContext) -> ResourceControl:
     Raises:
         EnvironmentFailure: the cluster cannot limit resources.
     """
-    if not isinstance(context.cluster, HasResources):
-        raise EnvironmentFailure("resource limits are not possible on these nodes")
-    return context.cluster.resources
+    why = "resource limits are not possible on these nodes"
+    return required(context.cluster, HasResources, why).resources
 
 
 class Resources(Family):

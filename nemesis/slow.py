@@ -78,11 +78,10 @@ class SlowFault(LinkFault):
             return Proof(False, f"links are hardly slower: {words}", figures)
         if not delayed:
             return Proof(False, "no packet was delayed", figures)
-        if not pairs:
-            words = f"{delayed} packets delayed (round trips not measured: the links are cut)"
-            return await if_used(Proof(True, words, figures), network, self.links)
-        before, after = max(pairs.values(), key=lambda pair: pair[1] - pair[0])
-        words = f"{delayed} packets delayed, round trip {_ms(before)} → {_ms(after)} ms"
+        words = f"{delayed} packets delayed (round trips not measured: the links are cut)"
+        if pairs:
+            before, after = max(pairs.values(), key=lambda pair: pair[1] - pair[0])
+            words = f"{delayed} packets delayed, round trip {_ms(before)} → {_ms(after)} ms"
         return await if_used(Proof(True, words, figures), network, self.links)
 
     async def end(self, context: FaultContext) -> Proof:

@@ -9,7 +9,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, EffectSpan, Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import on_all, wait_to_begin
+from harness.nemesis.faults import on_all, required, wait_to_begin
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, WHO, ServerFault
 
@@ -49,9 +49,8 @@ class SnapshotFault(ServerFault):
         return self.resolved("log compacted")
 
     async def _compact(self, context: FaultContext, nodes: tuple[str, ...]) -> None:
-        target = context.target
-        if not isinstance(target, HasCompaction):
-            raise EnvironmentFailure("the logs of this system cannot be compacted on request")
+        why = "the logs of this system cannot be compacted on request"
+        target = required(context.target, HasCompaction, why)
         found: dict[str, int] = {}
 
         async def compact(node: str) -> None:

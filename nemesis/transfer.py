@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
@@ -55,11 +56,8 @@ class TransferFault:
                 turn += 1
                 if turn == 1:
                     context.effects.begin(Effect.LEADER_MOVED, (leader.node,))
-                try:
+                with suppress(*REFUSED):
                     await context.target.transfer(context.cluster, to, ASK_S)
-                except REFUSED:
-                    pass
-                else:
                     await self._await_move(context, leader)
                     continue
             await asyncio.sleep(POLL_S)

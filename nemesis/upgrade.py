@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.core.cluster import ChangesVersion
-from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
 from harness.core.protocols import ExternalContainers, FaultContext, Resolved, Target, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, stop
+from harness.nemesis.faults import REFUSED, required, stop
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.restart import RollingFault
 
@@ -49,9 +48,8 @@ class UpgradeFault(RollingFault):
 
 
 async def _change(context: FaultContext, node: str, *, new: bool) -> str:
-    processes = context.cluster.processes
-    if not isinstance(processes, ChangesVersion):
-        raise EnvironmentFailure("the version of these nodes cannot be changed")
+    why = "the version of these nodes cannot be changed"
+    processes = required(context.cluster.processes, ChangesVersion, why)
     return await processes.change_version(node, new=new)
 
 

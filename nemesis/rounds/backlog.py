@@ -7,7 +7,6 @@ and the next snapshot repairs a mistake before a restart can show it.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 from random import Random
 
@@ -20,7 +19,6 @@ HEARTBEAT_S = 0.15
 """How long a restarted follower may take to hear the commit index. The leader steps down soon."""
 
 
-@dataclass(kw_only=True)
 class BacklogFault(SteeringFault):
     """Holds the answers to a leader during many writes. Then a node compacts and restarts."""
 
@@ -46,9 +44,6 @@ class BacklogFault(SteeringFault):
             await self.restart_now(context, name)
         await self.hold(context, ())
         await self.hops(20)
-
-    def outcome(self) -> str:
-        return f"restarts: {self.counts['kills']}"
 
 
 class Backlog(Steering):

@@ -8,23 +8,41 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
 from random import Random
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import BARE_MAJORITY, Effect, Proof
-from harness.core.protocols import FaultContext, HasCompaction, HasLeader, NodeStatus, Resolved
+from harness.core.protocols import (
+    FaultContext,
+    HasCompaction,
+    HasLeader,
+    HasTransfer,
+    LogStatus,
+    NodeStatus,
+    ReportsLogs,
+    Resolved,
+)
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import CrashRiskFault
-from harness.nemesis.faults import REFUSED, Ms, having, let_go, state_of, stop, until, wait_to_begin
+from harness.nemesis.faults import (
+    REFUSED,
+    Ms,
+    having,
+    let_go,
+    state_of,
+    stop,
+    until,
+    wait_to_begin,
+)
 from harness.nemesis.links import COUNTERS, grown
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
@@ -68,10 +86,29 @@ async def await_system(
             disturbed_s += loop.time() - asked
 
 
+async def statuses_of(context: FaultContext) -> Mapping[str, NodeStatus]:
+    """The status of each node that answers at once."""
+    return await cast(HasLeader, context.target).statuses(context.cluster, ASK_S)
+
+
+async def logs_of(context: FaultContext) -> Mapping[str, LogStatus]:
+    """The end of the log of each node that answers at once. Empty if the target reports none."""
+    target = context.target
+    return await target.logs(context.cluster, ASK_S) if isinstance(target, ReportsLogs) else {}
+
+
+async def transfer(context: FaultContext, to: str, timeout_s: float = ASK_S) -> bool:
+    """Asks for a transfer of the leadership, if the target can. Returns whether it accepted."""
+    if isinstance(context.target, HasTransfer):
+        with suppress(*REFUSED):
+            await context.target.transfer(context.cluster, to, timeout_s)
+            return True
+    return False
+
+
 async def follows(context: FaultContext, node: str, leader: str) -> bool:
     """Whether a node answers, and takes ``leader`` for the leader."""
-    assert isinstance(context.target, HasLeader)
-    status = (await context.target.statuses(context.cluster, ASK_S)).get(node)
+    status = (await statuses_of(context)).get(node)
     return status is not None and status.leader == leader
 
 
@@ -152,12 +189,13 @@ class SteeringFault(RoundsFault):
 
     what = ""
     """The fault as text."""
+    achieved = "restarts: {kills}"
+    """What the rounds achieved, with names of :attr:`counts` in braces."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
         self.links = between(self.order, self.order)
         self.held: frozenset[Link] = frozenset()
-        self._began = 0.0
         self._periods: list[tuple[int, int, list[str]]] = []
         """See :data:`BARE_MAJORITY`."""
 
@@ -167,7 +205,7 @@ class SteeringFault(RoundsFault):
 
     def outcome(self) -> str:
         """What the rounds achieved, as text."""
-        raise NotImplementedError
+        return self.achieved.format_map(self.counts)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Waits for a leader. A background task makes the rounds."""
@@ -270,8 +308,7 @@ class SteeringFault(RoundsFault):
         """Holds all packets until no node follows a leader any more."""
 
         async def following() -> bool:
-            assert isinstance(context.target, HasLeader)
-            statuses = await context.target.statuses(context.cluster, ASK_S)
+            statuses = await statuses_of(context)
             return any(it.leader not in (None, it.node) for it in statuses.values())
 
         await self.hold(context, self.links)

@@ -7,17 +7,22 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 from random import Random
 
 from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.nemesis.faults import until
-from harness.nemesis.rounds.base import ELECTION_S, POLL_S, Late, Steering, SteeringFault, follows
+from harness.nemesis.rounds.base import (
+    ELECTION_S,
+    POLL_S,
+    Late,
+    Steering,
+    SteeringFault,
+    follows,
+)
 from harness.nemesis.shapes import between
 
 
-@dataclass(kw_only=True)
 class BounceFault(SteeringFault):
     """Kills a follower with many calls under way, and restarts it within 30 ms.
 
@@ -52,8 +57,9 @@ class BounceFault(SteeringFault):
 
     def outcome(self) -> str:
         late = self.counts["late"]
-        words = f"restarts: {self.counts['kills']}"
-        return words + (f", messages that reached the next process: {late}" * bool(late))
+        return super().outcome() + (
+            f", messages that reached the next process: {late}" * bool(late)
+        )
 
 
 class Bounce(Steering):

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
 from random import Random
 
 from harness.core.protocols import (
@@ -17,11 +15,20 @@ from harness.core.protocols import (
     HasCompaction,
     HasTransfer,
     NodeStatus,
-    ReportsLogs,
     Variant,
 )
-from harness.nemesis.faults import REFUSED, let_go, until
-from harness.nemesis.rounds.base import ASK_S, ELECTION_S, Late, Steering, SteeringFault, compact
+from harness.nemesis.faults import let_go, until
+from harness.nemesis.rounds.base import (
+    ASK_S,
+    ELECTION_S,
+    Late,
+    Steering,
+    SteeringFault,
+    compact,
+    logs_of,
+    successor,
+    transfer,
+)
 from harness.nemesis.selectors import DOWN, PAUSED, majority
 from harness.nemesis.shapes import around, between
 
@@ -38,7 +45,6 @@ Systems remember requests only for a limited time, so they cannot recognise much
 """
 
 
-@dataclass(kw_only=True)
 class ComebackFault(SteeringFault):
     """Cuts off a leader with many calls under way, and gives it the lead again.
 
@@ -53,6 +59,7 @@ class ComebackFault(SteeringFault):
     """
 
     what = "leaders are cut off with many calls under way, and lead again"
+    achieved = "leaders that returned: {returns}, after a successor with a shorter log: {shorter}"
     keeps_messages = False
 
     def __post_init__(self) -> None:
@@ -157,9 +164,7 @@ class ComebackFault(SteeringFault):
         return new
 
     async def _is_shorter(self, context: FaultContext, node: str, than: str) -> bool:
-        if not isinstance(context.target, ReportsLogs):
-            return False
-        logs = await context.target.logs(context.cluster, ASK_S)
+        logs = await logs_of(context)
         return node in logs and than in logs and logs[node].last_index < logs[than].last_index
 
     async def _hand_back(
@@ -181,15 +186,13 @@ class ComebackFault(SteeringFault):
         if rng.random() < 0.5:
             apart |= between((old,), others)
 
-        async def transfer() -> float:
+        async def ask() -> float:
             """Asks for the transfer. Returns when to ask again."""
-            if isinstance(target, HasTransfer):
-                with suppress(*REFUSED):
-                    await target.transfer(context.cluster, old, TRANSFER_S)
+            await transfer(context, old, TRANSFER_S)
             return loop.time() + TRANSFER_S
 
         # The transfer comes first, because it keeps the new leader's log short.
-        again = await transfer()
+        again = await ask()
         shorter = await self._is_shorter(context, new.node, old)
         await self.hold(context, apart)
         limit_s = 2 * TRANSFER_S
@@ -200,23 +203,18 @@ class ComebackFault(SteeringFault):
             await self.hold(context, self.links - star)
             limit_s = ELECTION_S
 
-        async def successor() -> NodeStatus | None:
+        async def elected() -> NodeStatus | None:
             nonlocal again
-            again = again if loop.time() < again else await transfer()
+            again = again if loop.time() < again else await ask()
             for deliver in votes:
                 deliver()
-            leader = await context.leading(ASK_S)
-            return leader if leader and leader.term > new.term else None
+            return await successor(context, new)
 
-        leader = await until(successor, min(limit_s, context.left_s()), POLL_S)
+        leader = await until(elected, min(limit_s, context.left_s()), POLL_S)
         if leader is None or leader.node != old:
             return False
         self.counts.update(returns=1, shorter=shorter)
         return True
-
-    def outcome(self) -> str:
-        returns, shorter = self.counts["returns"], self.counts["shorter"]
-        return f"leaders that returned: {returns}, after a successor with a shorter log: {shorter}"
 
 
 class DeposedFault(ComebackFault):

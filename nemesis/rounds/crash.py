@@ -14,14 +14,13 @@ from random import Random
 from typing import Literal
 
 from harness.core.cluster import PowerControl, StallsDisks
-from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.rng import derive
 from harness.core.tasks import shielded
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
-from harness.nemesis.faults import Ms, having, stop, until
+from harness.nemesis.faults import Ms, having, required, stop, until
 from harness.nemesis.planner import Draft, Family, log_uniform
 from harness.nemesis.rounds.base import RoundsFault, compact
 from harness.nemesis.selectors import DOWN
@@ -141,10 +140,8 @@ class CrashFault(RoundsFault):
 
 
 def _stalls(context: FaultContext) -> StallsDisks:
-    disks = disks_of(context)
-    if not isinstance(disks, StallsDisks):
-        raise EnvironmentFailure("the disks of these nodes cannot stall a server")
-    return disks
+    why = "the disks of these nodes cannot stall a server"
+    return required(disks_of(context), StallsDisks, why)
 
 
 class Crash(Family):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 from typing import Any, Literal
@@ -22,8 +21,15 @@ from harness.core.protocols import (
     Target,
     Variant,
 )
-from harness.nemesis.faults import REFUSED, having
-from harness.nemesis.rounds.base import ASK_S, POLL_S, Steering, SteeringFault, await_system
+from harness.nemesis.faults import having
+from harness.nemesis.rounds.base import (
+    POLL_S,
+    Steering,
+    SteeringFault,
+    await_system,
+    logs_of,
+    transfer,
+)
 from harness.nemesis.shapes import around, between
 
 RESUME_S = 7.0
@@ -55,8 +61,6 @@ class HandoverFault(SteeringFault):
         return Resolved(words, {"nodes": (node,)}, effects=effects)
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
-        target = context.target
-        assert isinstance(target, HasTransfer) and isinstance(target, ReportsLogs)
         node = self.followers(rng, leader.node)[0]
         self.chosen.set_result(node)
         mute = between((node,), self.order)
@@ -67,15 +71,13 @@ class HandoverFault(SteeringFault):
         else:
             # The leader must still hear that the follower has all entries.
             await self.hold(context, mute - {(node, leader.node)})
-        with suppress(*REFUSED):
-            await target.transfer(context.cluster, node, 1.0)
-            self.counts["transfers"] += 1
+        self.counts["transfers"] += await transfer(context, node, 1.0)
         if self.how == "mute":
             await self.hops(1)
             await self.hold(context, mute)
 
         async def ends() -> int:
-            logs = await target.logs(context.cluster, ASK_S)
+            logs = await logs_of(context)
             return max((it.last_index for it in logs.values()), default=0)
 
         before = await ends()

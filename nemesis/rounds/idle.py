@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
 from random import Random
 
 from harness.core.errors import NodeFailure
@@ -28,11 +27,11 @@ READY_S = 0.5
 """The time limit for one attempt to get a read from each node."""
 
 
-@dataclass(kw_only=True)
 class IdleFault(SteeringFault):
     """Lets clients only read, disturbs the cluster, and waits until all nodes serve reads."""
 
     what = "clients only read while messages are lost, leaders change and servers restart"
+    achieved = "restarts: {kills}, recoveries without a write: {recoveries}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         # The proof of the fault needs held packets. Later, the leader may be down.
@@ -75,10 +74,6 @@ class IdleFault(SteeringFault):
                     await self.kill(context, name)
         await self.hold(context, self.held or between(self.order, (node,)))
         await asyncio.sleep(HEARTBEAT_S)
-
-    def outcome(self) -> str:
-        counts = self.counts
-        return f"restarts: {counts['kills']}, recoveries without a write: {counts['recoveries']}"
 
 
 async def _ready(context: FaultContext) -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from random import Random
 
 from harness.core.cluster import HasDisks, Link, StallsDisks
@@ -16,14 +15,21 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import (
     FaultContext,
     HasCompaction,
-    HasTransfer,
     NodeStatus,
     ReportsLogs,
     Variant,
 )
 from harness.core.tasks import shielded
-from harness.nemesis.faults import REFUSED, serving, until
-from harness.nemesis.rounds.base import ASK_S, POLL_S, STEERING, Steering, SteeringFault, compact
+from harness.nemesis.faults import serving, until
+from harness.nemesis.rounds.base import (
+    POLL_S,
+    STEERING,
+    Steering,
+    SteeringFault,
+    compact,
+    logs_of,
+    transfer,
+)
 from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import around, between
 
@@ -38,7 +44,6 @@ If a follower does not even answer, a bare majority elects another leader, which
 """
 
 
-@dataclass(kw_only=True)
 class LaggardFault(SteeringFault):
     """Lets a follower fall behind, interrupts its recovery, and then needs it for the majority.
 
@@ -55,6 +60,7 @@ class LaggardFault(SteeringFault):
     """
 
     what = "followers are disturbed while they catch up, and then needed for the majority"
+    achieved = "restarts: {kills}, followers that caught up: {recoveries}"
 
     aside: frozenset[Link] = frozenset()
     """The links of the second follower."""
@@ -91,10 +97,8 @@ class LaggardFault(SteeringFault):
         away = others[majority(len(self.order)) - 2 :]
         await self._depend_on(context, node, second if rng.random() < ALL_SHARE else away)
         self.take(context, self.aside)
-        if second and isinstance(context.target, HasTransfer):
-            with suppress(*REFUSED):
-                await context.target.transfer(context.cluster, node, ASK_S)
-                await self.elected(context, leader)
+        if second and await transfer(context, node):
+            await self.elected(context, leader)
         self.aside = frozenset()
         if second:
             rest = [leader.node, *others[:-1]]
@@ -136,21 +140,15 @@ class LaggardFault(SteeringFault):
 
     async def _depend_on(self, context: FaultContext, node: str, away: list[str]) -> None:
         """Cuts off the nodes in ``away`` until the follower has all entries that there are now."""
-        target = context.target
-        assert isinstance(target, ReportsLogs)
         await self.hold(context, between(away, self.order) | between(self.order, away))
-        logs = await target.logs(context.cluster, ASK_S)
+        logs = await logs_of(context)
         ends = [(it.last_term, it.last_index) for name, it in logs.items() if name not in away]
 
         async def caught_up() -> bool:
-            log = (await target.logs(context.cluster, ASK_S)).get(node)
+            log = (await logs_of(context)).get(node)
             return log is not None and all((log.last_term, log.last_index) >= it for it in ends)
 
         self.counts["recoveries"] += await self.require(context, away, caught_up)
-
-    def outcome(self) -> str:
-        counts = self.counts
-        return f"restarts: {counts['kills']}, followers that caught up: {counts['recoveries']}"
 
 
 class Laggard(Steering):

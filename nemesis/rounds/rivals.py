@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from random import Random
 
@@ -45,7 +44,6 @@ RIVAL_S = 0.5
 Change = Callable[[Cluster, str, float], Awaitable[None]]
 
 
-@dataclass(kw_only=True)
 class RivalsFault(SteeringFault):
     """Asks a leader without a majority for changes, and its successor for other ones.
 
@@ -63,6 +61,7 @@ class RivalsFault(SteeringFault):
     """
 
     what = "leaders without a majority, and their successors, are asked to change the members"
+    achieved = "requests for changes: {requests}, successors: {elections}"
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -184,10 +183,6 @@ class RivalsFault(SteeringFault):
             if rng.random() < 0.3 and await self.kill(context, node):
                 await asyncio.sleep(rng.uniform(0, 0.03))
                 await self.start(context, (node,))
-
-    def outcome(self) -> str:
-        counts = self.counts
-        return f"requests for changes: {counts['requests']}, successors: {counts['elections']}"
 
     async def end(self, context: FaultContext) -> Proof:
         """Releases all links, restarts killed servers, and makes all nodes voters again."""

@@ -40,7 +40,6 @@ class _Rates:
     kills: float
 
 
-@dataclass(kw_only=True)
 class ShuffleFault(SteeringFault):
     """Takes all messages from the links, and delivers them step by step in a random order.
 
@@ -50,6 +49,10 @@ class ShuffleFault(SteeringFault):
     """
 
     what = "messages arrive in a random order, twice or never, during transfers and restarts"
+    achieved = (
+        "messages delivered: {delivered}, copies: {copies}, "
+        "transfers: {transfers}, restarts: {kills}"
+    )
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -138,13 +141,6 @@ class ShuffleFault(SteeringFault):
             await self.start(context, self.order)
         elif not self.down and rng.random() < kills:
             await self.kill(context, victim)
-
-    def outcome(self) -> str:
-        counts = self.counts
-        return (
-            f"messages delivered: {counts['delivered']}, copies: {counts['copies']}, "
-            f"transfers: {counts['transfers']}, restarts: {counts['kills']}"
-        )
 
 
 class Shuffle(Steering):

@@ -7,19 +7,24 @@ one, and the node with the newest log rarely has the lowest term.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from random import Random
 
-from harness.core.protocols import FaultContext, HasLeader, NodeStatus, Variant
-from harness.nemesis.rounds.base import ASK_S, ELECTION_S, Steering, SteeringFault, await_system
+from harness.core.protocols import FaultContext, NodeStatus, Variant
+from harness.nemesis.rounds.base import (
+    ELECTION_S,
+    Steering,
+    SteeringFault,
+    await_system,
+    statuses_of,
+)
 from harness.nemesis.selectors import majority
 
 
-@dataclass(kw_only=True)
 class StalemateFault(SteeringFault):
     """Cuts off a leader with a tail, and loses the votes of the next elections."""
 
     what = "elections fail, and then a bare majority with different terms has to elect a leader"
+    achieved = "interrupted elections: {spoiled}, leaders: {elections}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         quorum, others = majority(len(self.order)), self.followers(rng, leader.node)
@@ -58,14 +63,9 @@ class StalemateFault(SteeringFault):
         await self.separate(context)
         await self.hops(rng.uniform(1, 3))
 
-    def outcome(self) -> str:
-        counts = self.counts
-        return f"interrupted elections: {counts['spoiled']}, leaders: {counts['elections']}"
-
 
 async def _statuses(context: FaultContext, nodes: Sequence[str]) -> list[NodeStatus]:
-    assert isinstance(context.target, HasLeader)
-    statuses = await context.target.statuses(context.cluster, ASK_S)
+    statuses = await statuses_of(context)
     return [statuses[it] for it in nodes if it in statuses]
 
 

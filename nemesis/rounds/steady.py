@@ -12,14 +12,18 @@ from dataclasses import dataclass, replace
 from random import Random
 
 from harness.core.cluster import RemovesJitter
-from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, NodeStatus, Resolved, Variant
 from harness.core.units import MILLISECOND
-from harness.nemesis.faults import Ms
+from harness.nemesis.faults import Ms, required
 from harness.nemesis.kill import KillFault
 from harness.nemesis.links import COUNTERS
-from harness.nemesis.rounds.base import ASK_S, Steering, SteeringFault, await_system
+from harness.nemesis.rounds.base import (
+    ASK_S,
+    Steering,
+    SteeringFault,
+    await_system,
+)
 from harness.nemesis.selectors import Who
 from harness.nemesis.shapes import around, between
 
@@ -30,9 +34,7 @@ FAILOVER_S = 7.0
 
 
 def _set_latency(context: FaultContext, latency_ms: int | None) -> None:
-    cluster = context.cluster
-    if not isinstance(cluster, RemovesJitter):
-        raise EnvironmentFailure("only a simulated network has no jitter")
+    cluster = required(context.cluster, RemovesJitter, "only a simulated network has no jitter")
     cluster.set_latency(None if latency_ms is None else latency_ms * MILLISECOND)
 
 
@@ -92,6 +94,7 @@ class SplitFault(SteeringFault):
     """
 
     what = "followers begin their elections at the same moment, on links without jitter"
+    achieved = "rounds with a split vote: {ties}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         _set_latency(context, 0)  # The links already have the latency of the round.
@@ -106,9 +109,6 @@ class SplitFault(SteeringFault):
         new = await self.elected(context, leader)
         self.counts["ties"] += new is not None and new.term > leader.term + 1
         _set_latency(context, None)
-
-    def outcome(self) -> str:
-        return f"rounds with a split vote: {self.counts['ties']}"
 
     async def end(self, context: FaultContext) -> Proof:
         """Restores the jitter and releases all links."""

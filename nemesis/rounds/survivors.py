@@ -12,7 +12,12 @@ from random import Random
 from typing import Literal
 
 from harness.core.protocols import FaultContext, LogStatus, NodeStatus, ReportsLogs, Variant
-from harness.nemesis.rounds.base import ASK_S, STEERING, Steering, SteeringFault
+from harness.nemesis.rounds.base import (
+    STEERING,
+    Steering,
+    SteeringFault,
+    logs_of,
+)
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -47,9 +52,9 @@ class SurvivorsFault(SteeringFault):
     how: Literal["cut", "kill"]
 
     what = "majorities that are chosen by their logs and terms elect one leader after the other"
+    achieved = "elections: {elections}, among unequal logs: {unequal}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
-        assert isinstance(context.target, ReportsLogs)
         quorum = majority(len(self.order))
         group = [leader.node, *self.followers(rng, leader.node)]
         logs: dict[str, LogStatus] = {}
@@ -58,7 +63,7 @@ class SurvivorsFault(SteeringFault):
             if self.over and number and context.held(STEERING):
                 return  # Another fault waits for its turn.
             logs = {it: logs[it] for it in self.down if it in logs}
-            logs |= await context.target.logs(context.cluster, ASK_S)
+            logs |= await logs_of(context)
             able = [node for node in self.followers(rng, leader.node) if node in logs]
             if len(able) < quorum:
                 return
@@ -103,10 +108,6 @@ class SurvivorsFault(SteeringFault):
         context.burst(leader, rng.randint(6, 20) if first else rng.choice((0, 0, 2, 8)))
         await self.hops(rng.uniform(1, 7))
         await self.hold(context, self.links)
-
-    def outcome(self) -> str:
-        counts = self.counts
-        return f"elections: {counts['elections']}, among unequal logs: {counts['unequal']}"
 
 
 class Survivors(Steering):

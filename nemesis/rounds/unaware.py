@@ -8,14 +8,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from random import Random
 
 from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Variant
-from harness.nemesis.faults import REFUSED
-from harness.nemesis.rounds.base import ASK_S, Steering, SteeringFault, follows, successor
+from harness.nemesis.rounds.base import (
+    Steering,
+    SteeringFault,
+    follows,
+    successor,
+    transfer,
+)
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import around, between
 
@@ -23,7 +26,6 @@ TRANSFER_S = 0.4
 """Most leaders give up a transfer after this time."""
 
 
-@dataclass(kw_only=True)
 class UnawareFault(SteeringFault):
     """Hides the election of a successor from the leader, and sends clients to both.
 
@@ -44,6 +46,7 @@ class UnawareFault(SteeringFault):
     """
 
     what = "leaders are replaced without noticing it, and keep their clients"
+    achieved = "leaders that had not noticed their successor: {unaware}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         if rng.random() < 0.1:
@@ -62,8 +65,7 @@ class UnawareFault(SteeringFault):
         if isinstance(context.target, HasTransfer):
             await self.hold(context, unheard | between((heir,), followers))
             await self.hops(2.5 * bool(fresh))
-            with suppress(*REFUSED):
-                await context.target.transfer(context.cluster, heir, ASK_S)
+            await transfer(context, heir)
         await self.hold(context, unheard | between(far, minority) | between((heir,), voters))
         if rng.random() < 0.8:
             context.burst(rng.choice(minority), rng.randint(2, 6))
@@ -89,8 +91,7 @@ class UnawareFault(SteeringFault):
         if isinstance(context.target, HasTransfer):
             node = self.followers(rng, leader.node)[0]
             await self.hold(context, around(node, self.order))
-            with suppress(*REFUSED):
-                await context.target.transfer(context.cluster, node, ASK_S)
+            await transfer(context, node)
             await asyncio.sleep(TRANSFER_S)
             self.take(context, self.held)
 
@@ -100,15 +101,9 @@ class UnawareFault(SteeringFault):
         """Transfers the leadership. Returns the new leader before it has had an answer."""
         if not isinstance(context.target, HasTransfer):
             return None
-        with suppress(*REFUSED):
-            await context.target.transfer(
-                context.cluster, self.followers(rng, leader.node)[0], ASK_S
-            )
+        if await transfer(context, self.followers(rng, leader.node)[0]):
             return await self.elected(context, leader, self.latency_ms / 2000)
         return None
-
-    def outcome(self) -> str:
-        return f"leaders that had not noticed their successor: {self.counts['unaware']}"
 
 
 class Unaware(Steering):
