@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from math import comb, inf
 
 from harness.checker.checks.counters import ADDS
+from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.writes import written_value
-from harness.checker.explain.lost import losses
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
@@ -36,7 +36,7 @@ def crashes_that_lost_data(record: RunRecord, accident: float) -> tuple[FaultRec
     if not crashes or any(fault.spans(*DAMAGE) for fault in record.faults):
         return ()
     times = [until for until, _ in crashes]
-    lost, kept = _fates(record.history.operations, times[-1])
+    lost, kept = _fates(record, times[-1])
     # The oldest lost change before each crash.
     oldest: dict[int, float] = {}
     for ended in sorted(change.end or 0 for change in lost):
@@ -75,10 +75,9 @@ def crashes_of_all(record: RunRecord) -> list[tuple[float, FaultRecord]]:
     return sorted(found.items())
 
 
-def _fates(
-    operations: Sequence[Operation], crashed_ns: float
-) -> tuple[list[Operation], list[Operation]]:
+def _fates(record: RunRecord, crashed_ns: float) -> tuple[list[Operation], list[Operation]]:
     """The acknowledged changes that are lost, and those that the final reads return."""
+    operations = record.history.operations
     results: defaultdict[Value, list[Value]] = defaultdict(list)
     counts = False  # Reads of counters return a number, those of sets a list.
     for read in operations:
@@ -101,7 +100,9 @@ def _fates(
     ]
     if counts and all(it.call.f in ADDS and isinstance(it.call.value, int) for it in changes):
         return _fates_of_additions(changes, results, crashed_ns)
-    gone = (it for it in losses(operations) if finding(it.anomaly.kind).severity is Severity.LOST)
+    gone = (
+        it for it in losses_of_run(record) if finding(it.anomaly.kind).severity is Severity.LOST
+    )
     acknowledged = [it for it in changes if it.outcome is Outcome.OK]
     return (
         [change for loss in gone for change in loss.changes],

@@ -167,7 +167,9 @@ def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
 
 def _silenced(fault: FaultRecord) -> frozenset[str]:
     """The nodes that a fault kept from sending or writing."""
-    return fault.kept_stopped.union(fault.nodes_with(Effect.INTERRUPTED))
+    stops, lasting = fault.spans(Effect.DOWN, Effect.PAUSED), fault.lasting()
+    returned = {node for it in stops if it not in lasting for node in it.nodes}
+    return (fault.kept_stopped - returned).union(fault.nodes_with(Effect.INTERRUPTED))
 
 
 def _is_overshadowed(fault: FaultRecord, faults: Sequence[FaultRecord]) -> bool:
