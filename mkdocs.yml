@@ -35,6 +35,7 @@ nav:
       - Coming from Jepsen: from-jepsen.md
       - Where it runs: environments.md
   - Look up:
+      - What works where: features.md
       - Faults: nemeses.md
       - Workloads: workloads.md
       - Extending: extending.md

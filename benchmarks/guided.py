@@ -41,11 +41,12 @@ def search(subject: str, method: str, seed: int, budget_s: float) -> float:
     bug, _, mix = subject.partition(":")
     nemeses = MIXES[mix or "swarm"].nemeses
     spec = RunSpec(runtime="sim", nemeses=nemeses, time_limit_s=8, bugs=(bug,), seed=seed)
-    spec = prepare(spec).plan.spec
-    guided = GuidedSearch(spec, sys.maxsize)
+    first = prepare(spec)
+    spec = first.plan.spec
+    guided = GuidedSearch(spec, sys.maxsize, first.system)
     specs: Iterator[RunSpec | None] = iter(guided)
     if method == "swarm":
-        specs = (swarm(replace(spec, seed=it)) for it in count(seed))
+        specs = (swarm(replace(spec, seed=it), first.system) for it in count(seed))
     began = time.process_time()
     with TemporaryDirectory(prefix="harness-") as scratch:
         job = (GuidedJob if method == "guided" else Job)(Path(scratch))

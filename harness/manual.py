@@ -17,13 +17,10 @@ from harness.core.cluster import Provision
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.core.protocols import FaultContext, HasLeader, Target
-from harness.core.simulation import OwnsEventLoop
 from harness.engine import start
 from harness.nemesis.faults import until
 from harness.runs.permission import confirm
-from harness.runs.plan import plugins
-from harness.runs.plan.prepare import prepare_system
-from harness.runs.plan.requirements import check_runtime
+from harness.runs.plan.system import System
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.user_client import MISTAKES, Instance
 from harness.target.adapters.readiness import POLL_S, STATUS_S
@@ -191,17 +188,17 @@ async def started(spec: RunSpec) -> AsyncIterator[Cluster]:
         spec = replace(spec, workload="")
     with Alarm() as alarm, tempfile.TemporaryDirectory(prefix="harness-") as folder:
         alarm.cancels_this_task()
-        spec, target, picked = await asyncio.to_thread(prepare_system, spec)
-        if isinstance(picked.runtime, OwnsEventLoop):
+        system = await asyncio.to_thread(System, spec)
+        spec, target = await asyncio.to_thread(system.with_nodes), system.target
+        if await asyncio.to_thread(lambda: system.simulated):
             raise UsageError("harness.cluster() needs real nodes. Use the runtime netns or docker.")
-        picked.require()
-        await asyncio.to_thread(check_runtime, picked.runtime, {}, target)
-        await asyncio.to_thread(confirm, spec, picked.runtime, ["those that the test injects"])
+        await asyncio.to_thread(system.require)
+        await asyncio.to_thread(confirm, spec, system.runtime, ["those that the test injects"])
         homes = Path(folder, "nodes")
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
-        async with picked.runtime.provision(request) as nodes:
+        async with system.runtime.provision(request) as nodes:
             await start(nodes, target, spec.ready_timeout_s)
-            made = Cluster(nodes, target, plugins.client(spec.client), spec.recovery_timeout_s)
+            made = Cluster(nodes, target, system.caller, spec.recovery_timeout_s)
             try:
                 yield made
             finally:

@@ -123,12 +123,8 @@ class Runs:
 
     def _chosen(self, options: Mapping[str, Any]) -> dict[str, Any]:
         from harness.core.errors import UsageError
-        from harness.runs.plan.config import FILE, SYSTEMS, default_file, with_file
+        from harness.runs.plan.config import FILE, SYSTEMS, default_file, overridden, with_file
 
-        try:
-            project = with_file(self._options)
-        except UsageError as error:
-            pytest.fail(str(error), pytrace=False)
         mark = _marked(self._item)
         marked = dict(mark.kwargs) if mark else {}
         if mark and mark.args:
@@ -138,7 +134,11 @@ class Runs:
             for name, value in vars(self._item.config.option).items()
             if name.startswith("harness_") and value is not None
         }
-        chosen = {**project, **marked, **options, **given}
+        try:
+            project = with_file(self._options)
+            chosen = overridden(project, {**marked, **options, **given})
+        except UsageError as error:
+            pytest.fail(str(error), pytrace=False)
         if not any(chosen.get(name) for name in SYSTEMS):
             # The default system is the reference Raft. Its success must not count for the user's.
             files = (it / FILE for it in self._item.path.parents)

@@ -68,7 +68,7 @@ class Database:
         If the run asked for no level, it is the weakest one that should keep the ``promise``.
         """
         spec = plan.spec if plan else RunSpec()
-        dialect = sql.dialect_of_url(spec.sql) if spec.sql else sql.POSTGRESQL
+        dialect = sql.dialect_of_url(spec.sql) if spec.sql else sql.DEFAULT
         plain = promise.removeprefix(SESSION)
         nearest = plain if plain in ASKABLE or "serializable" in plain else SNAPSHOT_ISOLATION
         if dialect.promise(nearest) != nearest:  # The level of this name promises something else.

@@ -2,32 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
-from harness.cli.options import spec_options
-from harness.core.cluster import Runtime
+from harness.cli.options import given_options, spec_options
 from harness.core.errors import UsageError
-from harness.core.plan import RunSpec
-from harness.runs.plan import plugins
-from harness.runs.plan.options import FIELDS, spec_from
-from harness.runs.plan.other_machines import MACHINE_OPTIONS, remote_runtime
+from harness.runs.plan.conflicts import MACHINE_OPTIONS
+from harness.runs.plan.hosting import Hosting
+from harness.runs.plan.options import spec_from
 
 machine_options = spec_options(*MACHINE_OPTIONS, "runtime", "plugins")
 
 
-def machines(asked: Mapping[str, Any]) -> tuple[RunSpec, Runtime] | None:
-    """The options and the runtime for the machines that the user named. None if there are none.
+def machines() -> Hosting:
+    """The machines that the options of the current command name, or else this host.
 
     Raises:
         UsageError: the options do not fit each other.
     """
-    spec = spec_from({flag.removeprefix("--"): asked.get(it.name) for flag, it in FIELDS.items()})
-    for file in spec.plugins:
-        plugins.plug_in(file)
-    if runtime := remote_runtime(spec):
-        return spec, runtime
-    if spec.containers or spec.runtime != RunSpec().runtime:
+    spec = spec_from(given_options())
+    if not spec.is_remote and (spec.containers or spec.runtime != "auto"):
         flag = "--containers" if spec.containers else "--runtime"
         raise UsageError(f"{flag} needs --hosts or --kubernetes here. Pass one, or remove {flag}.")
-    return None
+    return Hosting(spec)

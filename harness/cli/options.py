@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from harness.cli.option_types import Promise, checked
 from harness.core.plan import Option
@@ -72,6 +73,16 @@ def option_names(context: click.Context) -> dict[str, str]:
     """Maps each option, such as ``time-limit``, to the name of the function's argument."""
     options = (it for it in context.command.params if isinstance(it, click.Option))
     return {flag.removeprefix("--"): str(it.name) for it in options for flag in it.opts}
+
+
+def given_options(source: ParameterSource = ParameterSource.COMMANDLINE) -> dict[str, Any]:
+    """The options of a run that the current command has from one source, by their names."""
+    context = click.get_current_context()
+    return {
+        flag.removeprefix("--"): context.params[it.name]
+        for flag, it in FIELDS.items()
+        if context.get_parameter_source(it.name) is source
+    }
 
 
 def count_option(flag: str, default: int | None, help: str) -> Callable[[Command], Command]:

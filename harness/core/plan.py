@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from typing import Any
 
 from harness.core.faults import FaultStep
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS
 from harness.core.operations import Call
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
+
+REFERENCE = "raft"
+"""The name of the reference target."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +59,7 @@ class RunSpec:
     """
 
     target: str = _field(
-        "raft", "--target", "The system to test (harness list targets).", always=True
+        REFERENCE, "--target", "The system to test (harness list targets).", always=True
     )
     compose: str = _field(
         "", "--compose", "A Compose file that starts your system. Needs --client or --sql."
@@ -268,6 +271,13 @@ class RunSpec:
     seed: int = _field(
         0, "--seed", "Decides every random choice. Default: a new one.", least=0, always=True
     )
+    given: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    """The names of the fields that the user has set, even if to their defaults."""
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether the nodes are on other machines."""
+        return bool(self.hosts or self.kubernetes)
 
     @property
     def node_names(self) -> tuple[str, ...]:
@@ -281,6 +291,12 @@ class RunSpec:
         if len(self.nemeses) > 6:
             nemeses = f"{len(self.nemeses)}-nemeses"
         return f"{self.workload}-{nemeses}"
+
+
+FLAGS: Mapping[str, str] = {
+    it.name: it.metadata["option"].flag for it in fields(RunSpec) if it.metadata
+}
+"""The flag of each field of :class:`RunSpec` that is an option."""
 
 
 @dataclass(frozen=True, slots=True)

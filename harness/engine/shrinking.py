@@ -226,7 +226,7 @@ def _as_script(search: _Search) -> None:
 
 
 def _fewer_nodes(search: _Search) -> None:
-    if search.plan.spec.hosts or search.plan.spec.kubernetes:
+    if search.plan.spec.is_remote:
         return  # The user's machines are the nodes.
     while len(search.plan.nodes) > 1:
         plan = search.plan

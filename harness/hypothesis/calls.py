@@ -23,7 +23,7 @@ from harness.hypothesis.faults import SLOT_NS
 from harness.hypothesis.summary import Summarized
 from harness.hypothesis.transactions import MOST_STEPS, STEPS, DraftStep, filled_steps
 from harness.reports.words import counted
-from harness.runs.plan.prepare import make_workload
+from harness.runs.plan.workload import make_workload
 
 LATE_MS = 9
 """The maximum delay of a call after a multiple of :data:`SLOT_NS`, in milliseconds."""

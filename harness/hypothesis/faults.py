@@ -22,8 +22,9 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.hypothesis.summary import Summarized
 from harness.reports.words import counted
 from harness.runs.plan import plugins
-from harness.runs.plan.prepare import make_nemeses, nemeses_of
-from harness.runs.plan.system import make_target
+from harness.runs.plan.prepare import with_nemeses
+from harness.runs.plan.schedule import make_nemeses
+from harness.runs.plan.system import System
 
 RUNTIME = "sim"
 
@@ -93,11 +94,11 @@ def schedules(
     if within_s < 0 or longest_s * SECOND < SLOT_NS:
         raise UsageError(f"within_s should be 0 or more, longest_s {SLOT_NS / SECOND} or more")
     spec = RunSpec(nemeses=tuple(faults), runtime=RUNTIME, nodes=greatest)
-    runtime = plugins.runtime(RUNTIME)
-    named = nemeses_of(spec, runtime, make_target(spec))
+    system = System(spec)
+    named = with_nemeses(spec, system).nemeses
     kinds = tuple(item for name in named for item in kinds_of(name))
     for kind in kinds:
-        if lacks := runtime.lacks(kind.nemesis.capability):
+        if lacks := system.refusal(kind.family):
             raise EnvironmentFailure(f"nemesis {kind.family} cannot work here: {lacks}")
     possible = {
         count: tuple(kind for kind in kinds if kind.planned(node_names(count), 0))

@@ -28,7 +28,7 @@ from harness.hypothesis.faults import VARIATIONS, kinds_of
 from harness.hypothesis.summary import Summarized
 from harness.hypothesis.transactions import STEPS, steps_of_round
 from harness.reports.words import counted
-from harness.runs.plan.prepare import make_workload
+from harness.runs.plan.workload import make_workload
 
 FIRST_NS = SECOND
 """When the first fault begins. The calls before it give the nodes data to lose."""

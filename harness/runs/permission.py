@@ -7,26 +7,17 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from contextlib import suppress
-from typing import TextIO
 
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.remote import OnOtherMachines
 from harness.engine import PreparedRun
 from harness.reports.words import clean
-from harness.runs.plan.other_machines import MACHINE_OPTIONS
+from harness.runs.plan.conflicts import MACHINE_OPTIONS
+from harness.runs.terminal import terminal
 
 _answered: set[tuple[object, ...]] = set()
 """The machines and servers for which the user has answered yes."""
-
-
-def terminal() -> TextIO | None:
-    """The stream on which the user would see a question. None if the user cannot answer one."""
-    with suppress(AttributeError, ValueError):  # A stream is missing or closed.
-        if sys.stdin.isatty():
-            return next((it for it in (sys.stderr, sys.stdout) if it.isatty()), None)
-    return None
 
 
 def scope(spec: RunSpec, runtime: OnOtherMachines) -> tuple[object, ...]:

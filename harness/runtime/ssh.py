@@ -66,12 +66,8 @@ class SshRuntime(RemoteRuntime):
             self._hosts[match[1]] = host
         if len(spec.hosts) > MAX_HOSTS:
             raise UsageError(f"--hosts takes at most {MAX_HOSTS} hosts.")
-        if sum(map(bool, (spec.unit, spec.pid_file, spec.containers, spec.server))) > 1:
-            raise UsageError("Pass only one of --unit, --pid-file, --containers and --server.")
         if len(spec.containers) > 1:
             raise UsageError("With --hosts, --containers takes one name. It may contain {node}.")
-        if spec.start_command and not spec.pid_file:
-            raise UsageError("--start-command needs --pid-file.")
 
     def missing(self) -> str | None:
         return None if shutil.which(self._ssh[0]) else f"{self._ssh[0]} is not installed"

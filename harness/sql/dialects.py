@@ -7,7 +7,7 @@ for the database's shell. A list is stored as text with commas, such as ``1,4,7`
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
@@ -78,6 +78,7 @@ class Dialect:
         title, shell: the names of the database and of its command-line client.
         port: the default port. 0 if there is no server.
         driver: the module that connects to its URLs.
+        one_host: whether a URL must name one host and a database.
         levels: the statements that begin a transaction, for each level that the database offers.
         default_level: the level that it is asked for, unless the user names one.
         standby_levels: what replaces a level that a read-only server refuses.
@@ -110,6 +111,7 @@ class Dialect:
     port: int
     driver: str
     levels: Mapping[str, tuple[str, ...]]
+    one_host: bool = False
     default_level: str = SERIALIZABLE
     standby_levels: Mapping[str, str] = field(default_factory=dict)
     promises: Mapping[str, str] = field(default_factory=dict)
@@ -154,9 +156,12 @@ class Dialect:
             UsageError: the database does not offer the level.
         """
         if level not in self.levels:
+            relatives = (it for it in DIALECTS.values() if it.driver == self.driver)
+            others = " or ".join(f"{it.name}://" for it in relatives if level in it.levels)
+            hint = others and f", or begin the URL with {others} if the server is of that kind"
             raise UsageError(
                 f"{self.title} has no isolation level {level}. "
-                f"Pass --isolation {' or '.join(self.levels)}."
+                f"Pass --isolation {' or '.join(self.levels)}{hint}."
             )
         return self.levels[level]
 
@@ -269,6 +274,7 @@ MYSQL = Dialect(
         it: (f"SET SESSION TRANSACTION ISOLATION LEVEL {level_name(it)}", "START TRANSACTION")
         for it in _STANDARD
     },
+    one_host=True,
     upsert="ON DUPLICATE KEY UPDATE v = {}",
     concat="CONCAT({}, ',', ?)",
     # Group replication reports a conflict as 3101, or as 1180 with the engine's code of a deadlock.
@@ -343,7 +349,16 @@ DIALECTS: Mapping[str, Dialect] = {
     it.name: it for it in (POSTGRESQL, COCKROACHDB, YUGABYTEDB, MYSQL, MARIADB, TIDB, SQLITE)
 }
 
+DEFAULT = POSTGRESQL
+"""The dialect of scripts if the database is unknown."""
+
 _OTHER_SCHEMES = {"postgres": POSTGRESQL, "cockroach": COCKROACHDB, "yugabyte": YUGABYTEDB}
+
+
+def dialect_of_library(modules: Sequence[str]) -> Dialect | None:
+    """The dialect of a database without a server, from the modules of a connection's classes."""
+    embedded = (it for it in DIALECTS.values() if not it.port)
+    return next((it for it in embedded if any(it.name in name for name in modules)), None)
 
 
 def dialect_of_version(version: str) -> Dialect | None:

@@ -26,6 +26,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.config import with_file
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
+from harness.runs.plan.system import System
 from harness.runs.search.swarm import swarm
 from tests.cli import commands
 
@@ -39,6 +40,12 @@ class Right:
 
 class Wrong(Right):
     def read(self, key): return None if key == "no-value" else -1
+"""
+OWN_TARGET = f"""{CLIENT}
+import harness
+
+class Own(harness.Target):
+    name, caller, command = "own", Right, "own-server"
 """
 RIGHT, WRONG = "client.py:Right", "client.py:Wrong"
 SHORT = "--plugin fake.py --nemesis none --time-limit 0.05 --concurrency 1 --rate 200"
@@ -68,6 +75,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """A current folder with a client and the fake runtimes. No answer is remembered."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setitem(PLUGGED, "runtimes", {})
+    monkeypatch.setitem(PLUGGED, "targets", {})
     monkeypatch.setattr(permission, "_answered", set())
     monkeypatch.setattr(sys, "stdin", None)
     Path("client.py").write_text(CLIENT)
@@ -128,14 +136,14 @@ def prepared(**options: object):
         ("--kubernetes statefulset/x --ssh x", "--ssh needs --hosts"),
         ("--hosts a --namespace x", "--namespace needs --kubernetes"),
         ("--hosts a --kubernetes statefulset/x", "only one of them"),
-        ("--hosts a --compose x.yml", "--compose works only on this host"),
-        ("--hosts a --upgrade x", "--upgrade works only on this host"),
-        ("--kubernetes x.yaml --maelstrom x", "--maelstrom works only on this host"),
+        ("--hosts a --compose x.yml", "--hosts and --compose"),
+        ("--hosts a --upgrade x", "--hosts and --upgrade"),
+        ("--kubernetes x.yaml --maelstrom x", "--kubernetes and --maelstrom"),
         ("--hosts a --runtime docker", "docker does not work with --hosts"),
         ("--hosts a --runtime none", "none does not work with --hosts"),
         ("--hosts a --runtime kubernetes", "kubernetes does not work with --hosts"),
         ("--runtime ssh", "Pass --hosts."),
-        ("--hosts a,b --nodes 5", "Remove --nodes"),
+        ("--hosts a,b --nodes 5", "--hosts and --nodes"),
         ("--hosts a,b --unit x", "No client given"),
         ("--kubernetes x.yaml", "No client given"),
         (f"--hosts a,b --client {RIGHT}", "No server given"),
@@ -170,12 +178,13 @@ def test_all_nemeses_are_those_that_work_there_and_swarm_keeps_the_nodes() -> No
     plan = prepared(hosts="a,b", unit="x", target="etcd", nemesis="all").plan
     assert plan.spec.nemeses == ("kill", "pause", "restart")
     assert "b: the server with PID 42" in plan.notes
-    assert prepare(swarm(plan.spec)).plan.nodes == ("a", "b")
+    assert prepare(swarm(plan.spec, System(plan.spec))).plan.nodes == ("a", "b")
 
 
 def test_a_known_target_gives_only_its_client_for_servers_that_run() -> None:
-    run = prepared(hosts="a,b", unit="x", target="etcd")
-    assert run.target.server(None).argv == ()
+    Path("own.py").write_text(OWN_TARGET)
+    assert harness(f"run --hosts a,b --unit x --target own.py {SHORT}").returncode in RAN
+    assert calls("launch") == ["launch a", "launch b"]
 
 
 def test_running_servers_need_no_permission_without_faults_and_keep_running() -> None:

@@ -19,7 +19,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.guided import GuidedSearch
-from harness.runs.search.swarm import possible_workloads, swarm, with_enough_nodes
+from harness.runs.search.swarm import swarm, with_enough_nodes
 from harness.store import load_run
 from tests.cli.commands import harness
 from tests.unit.core.test_extras import for_ever
@@ -209,11 +209,11 @@ def test_the_suggested_run_has_the_exact_numbers() -> None:
 )
 def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) -> None:
     first = prepare(spec_from(options))
-    spec, possible = first.plan.spec, possible_workloads(first)
+    spec, system = first.plan.spec, first.system
     workloads = set()
     for given in (replace(spec, seed=seed) for seed in range(20)):
-        guided = next(filter(None, GuidedSearch(given, 1, possible)))
-        for chosen in (guided, with_enough_nodes(swarm(given, workloads=possible), spec.nodes)):
+        guided = next(filter(None, GuidedSearch(given, 1, system)))
+        for chosen in (guided, with_enough_nodes(swarm(given, system), spec.nodes)):
             workloads.add(prepare(chosen).workload.name)
     assert len(workloads) > 1
 

@@ -23,6 +23,8 @@ from harness.agent.servers import cgroups
 from harness.core.cluster import Limit, LinkBehaviour
 from harness.core.errors import EnvironmentFailure
 from harness.core.operations import Call
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.system import System
 from harness.runtime.docker import compose
 from tests import audit
 from tests.cli.commands import harness as run_command
@@ -181,7 +183,8 @@ def test_clients_stay_with_their_node_if_running_containers_swap_addresses(image
         async with harness.cluster(containers="app=swapping", client=Named) as cluster:
             low, high = sorted(cluster.nodes, key=cluster.address)
             address = cluster.address(low)
-            client = cluster._context.target.client(cluster._cluster, low, 0)
+            system = System(spec_from({"containers": "app=swapping", "client": Named}))
+            client = system.wrapped(system.target.client)(cluster._cluster, low, 0)
             name = (await client.invoke(Call("read", "k"), 20)).value
             await asyncio.gather(cluster.kill(low), cluster.kill(high))
             await cluster.start(high)

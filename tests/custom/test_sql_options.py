@@ -138,7 +138,7 @@ class Reads:
         ({"sql": "mysql://db/x", "isolation": "snapshot-isolation"}, "mariadb://"),
         ({"sql": "postgresql://{address:5432}/x"}, "Pass --compose"),
         ({"sql": POSTGRESQL, "nemesis": "partition"}, "--nemesis needs nodes"),
-        ({"sql": POSTGRESQL, "client": "x.py"}, "--sql replaces --client"),
+        ({"sql": POSTGRESQL, "client": "x.py"}, "--client and --sql"),
         ({"sql": POSTGRESQL, "sql_replica": SQLITE}, "same kind"),
         ({"sql_replica": POSTGRESQL}, "Pass --sql"),
         ({"runtime": "none"}, "Pass --sql or --client"),

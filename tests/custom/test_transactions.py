@@ -21,7 +21,7 @@ from harness.core.operations import FIRST_FINAL, Call, Outcome
 from harness.core.protocols import TargetOptions
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
-from harness.runs.plan.system import make_target
+from harness.runs.plan.system import System
 from harness.runtime.unmanaged import Unmanaged
 from harness.target.adapters.custom.steps import answered_steps
 from harness.target.adapters.custom.target import CustomTarget
@@ -104,7 +104,7 @@ def test_sqlite_carries_out_each_workload_in_empty_tables(workload, calls):
         db.executescript("CREATE TABLE mine (v); INSERT INTO mine VALUES (1)")
         for _ in range(2):
             spec = spec_from({"sql": "sqlite:///test.db", "workload": workload, "txn_pause": 0})
-            done = invoke(make_target(spec), *calls, ready=True)
+            done = invoke(System(spec).target, *calls, ready=True)
             found = [it.value if it.outcome is Outcome.OK else it.outcome for it in done]
             assert found == [call.value if it is ... else it for call, it in calls.items()]
         assert db.execute("SELECT v FROM mine").fetchall() == [(1,)]
@@ -298,4 +298,4 @@ def test_connect_and_transaction_mean_nothing_beside_other_operations():
     )
     spec = spec_from({"runtime": "none", "client": "shop.py"})
     assert spec.workload == "register"
-    assert invoke(make_target(spec), Call("read", "k"))[0].value == 3
+    assert invoke(System(spec).target, Call("read", "k"))[0].value == 3

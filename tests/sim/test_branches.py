@@ -14,7 +14,8 @@ from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
 from harness.runs.execute import run_quietly
 from harness.runs.plan.branches import Branch, before, last_branch_ms
-from harness.runs.plan.prepare import make_nemeses, make_schedule, prepare
+from harness.runs.plan.prepare import prepare
+from harness.runs.plan.schedule import make_nemeses, make_schedule
 
 SPEC = RunSpec(
     runtime="sim",

@@ -15,7 +15,9 @@ from harness.core.plan import RunSpec
 from harness.runs.execute import run_quietly
 from harness.runs.judge.verdict import that_count_in_a_search
 from harness.runs.plan.branches import branches_of
-from harness.runs.plan.prepare import make_nemeses, make_schedule, prepare
+from harness.runs.plan.prepare import prepare
+from harness.runs.plan.schedule import make_nemeses, make_schedule
+from harness.runs.plan.system import System
 from harness.runs.search.coverage import coverage
 from harness.runs.search.guided import GuidedSearch
 from harness.suites.campaign import Coverage, RunSummary
@@ -32,7 +34,7 @@ def summary(spec, outcome=RunOutcome.PASSED, states=None):
 
 def search(result, runs=200, *, late=False):
     """The runs of a search whose results come at once, or only when the search waits for them."""
-    guided, made = GuidedSearch(SPEC, runs), list[RunSpec]()
+    guided, made = GuidedSearch(SPEC, runs, System(SPEC)), list[RunSpec]()
     for spec in guided:
         if spec is not None:
             made.append(spec)
@@ -69,7 +71,7 @@ def test_each_of_many_nemeses_has_runs_alone_by_its_weight_and_with_new_settings
 def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
     tiny = ["limits=tiny" in it.options for it in search(summary, 60)]
     assert 30 < sum(tiny) < 60
-    usual = GuidedSearch(replace(SPEC, options=("limits=usual",)), 8)
+    usual = GuidedSearch(replace(SPEC, options=("limits=usual",)), 8, System(SPEC))
     assert all(it and "limits=tiny" not in it.options for it in islice(usual, 2))
 
 

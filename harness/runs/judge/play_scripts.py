@@ -14,7 +14,6 @@ from tempfile import TemporaryDirectory
 from harness.core.alarm import Alarm
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import HarnessError
-from harness.core.remote import OnOtherMachines
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Played
 from harness.engine import PreparedRun
@@ -22,8 +21,8 @@ from harness.engine.conduct import in_control, releasing, start, stop_servers
 from harness.reports.isolation import isolation_of
 from harness.reports.script import playable
 from harness.runs.interruptible import Interruptible
-from harness.runs.plan.system import make_target
-from harness.runtime.unmanaged import Unmanaged
+from harness.runs.plan.prepare import SystemRun
+from harness.runs.plan.system import System
 from harness.sql.script import Script
 from harness.store.run import save_judgement
 from harness.target.adapters.sql.target import SqlTarget
@@ -88,11 +87,9 @@ def _played(
 async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTarget, Cluster]]:
     """The database of a run that has ended. If its nodes ended too, new ones are started."""
     spec, runtime = run.plan.spec, run.runtime
-    if isinstance(runtime, OnOtherMachines):
-        is_new = runtime.starts_servers()
-    else:
-        is_new = not (spec.containers or isinstance(runtime, Unmanaged))
-    target = make_target(spec, runtime) if is_new else run.target
+    assert isinstance(run, SystemRun)
+    is_new = not run.system.servers.outlive_run
+    target = System(spec).target if is_new else run.target
     assert isinstance(target, SqlTarget)
     with TemporaryDirectory(prefix=".scripts-", dir=folder, ignore_cleanup_errors=True) as homes:
         request = Provision(

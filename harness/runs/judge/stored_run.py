@@ -18,7 +18,7 @@ from harness.runs.judge.descriptions import described
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
 from harness.runs.judge.verdict import ending_again
 from harness.runs.plan import plugins
-from harness.runs.plan.prepare import with_plugins
+from harness.runs.plan.plugins import with_plugins
 from harness.store import load_evidence, load_meta
 
 

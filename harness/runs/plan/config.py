@@ -15,10 +15,12 @@ from typing import Any
 
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
-from harness.core.plan import RunSpec
-from harness.runs.permission import terminal
+from harness.core.plan import REFERENCE, RunSpec
+from harness.runs.plan import plugins
+from harness.runs.plan.conflicts import DETAILS, Conflict, has_own_client
+from harness.runs.plan.hosting import STARTS
 from harness.runs.plan.options import FIELDS, spec_from, texts
-from harness.runs.plan.other_machines import DETAILS, RUNTIMES
+from harness.runs.terminal import terminal
 from harness.target.adapters.sql.url import without_password
 
 FILE = "harness.toml"
@@ -34,7 +36,7 @@ PLACES = {
     "containers": ("target.containers",),
     **{
         name: (f"target.{name}",)
-        for name in (it.replace("_", "-") for it in chain(RUNTIMES, *DETAILS.values()))
+        for name in (it.replace("_", "-") for it in chain(DETAILS, *DETAILS.values()))
     },
     "server": ("target.server",),
     "upgrade": ("target.upgrade",),
@@ -61,9 +63,6 @@ KEYS: Mapping[str, str] = {
 
 PATHS = ("target.compose", "client.file")
 """Keys whose values are paths relative to the folder of the file."""
-
-STARTS = ("compose", "containers", "server", *RUNTIMES)
-"""Options that provide the nodes of a system."""
 
 CALLS = ("client", "sql", "sql_replica")
 """Options that say how to call a system. A test that has one replaces those of the file."""
@@ -102,6 +101,32 @@ def read_run(path: Path | None) -> dict[str, Any]:
     return dict(_options(_entries(tables), path))
 
 
+def overridden(
+    shared: Mapping[str, Any], own: Mapping[str, Any], *, named: bool = False
+) -> dict[str, Any]:
+    """Adds the options of a command or a test to the shared ones, such as those of the file.
+
+    Shared options are left out if an own one replaces them, as a Compose file replaces a command.
+    ``named`` means that an own target is only a name.
+
+    Raises:
+        Conflict: the shared client would be tested under the name of a known system.
+    """
+    found = {**shared, **own}
+    target = str(found.get("target"))
+    calls = [it for it in ("client", "sql") if found.get(it)]
+    is_other = own.get("target") and target != shared.get("target") and not named
+    if is_other and plugins.is_known_system(target):
+        for name in (it for it in calls if it not in own):
+            raise Conflict.of("target", name, "both give the client")
+    replaced = {
+        "containers": own.get("compose"),
+        "server": own.get("compose") or (own.get("containers") and not found.get("kubernetes")),
+        "target": own.get("maelstrom") or (own.keys() & calls and has_own_client(target)),
+    }
+    return {name: it for name, it in found.items() if name in own or not replaced.get(name)}
+
+
 def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
     """Adds the options of ``harness.toml`` to those of a test. Names have ``_`` instead of ``-``.
 
@@ -114,7 +139,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
         file = {name: it for name, it in file.items() if name not in CALLS}
     given, described = _system(own), _system(file)
     if not described and (file.get("runtime") == "sim" or file.get("bug")):
-        described = {"target": RunSpec().target}
+        described = {"target": REFERENCE}
     if described and not given.items() <= described.items():
         if own.get("client") or own.get("sql") or given.keys() & {"target", "maelstrom"}:
             # The file's workload, nodes and runtime would not fit this other system.
@@ -122,7 +147,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
         dropped = (*STARTS, "upgrade", "yes", *unused)
         file = {name: it for name, it in file.items() if name not in dropped}
-    return file | own
+    return overridden(file, own)
 
 
 def _system(options: Mapping[str, Any]) -> dict[str, str]:
@@ -166,14 +191,12 @@ def combinations(path: Path) -> Iterator[tuple[RunSpec, str]]:
     axes = {name: list(_axis(name, suite.get(name), path)) for name in SUITE_LISTS}
     excluded = [it.items() for it in axes.pop("exclude") if it]
     for chosen in product(*axes.values()):
-        entries = dict(_entries(tables))
-        for it in chosen:
-            entries |= it
-        if any(it <= entries.items() for it in excluded):
+        shared, own = dict(_entries(tables)), {key: it[key] for it in chosen for key in it}
+        if any(it <= (shared | own).items() for it in excluded):
             continue
-        options = {
-            name: it for name, it in _options(entries.items(), path) if name not in OF_THE_COMMAND
-        }
+        shared, own = (dict(_options(it.items(), path)) for it in (shared, own))
+        found = overridden(shared, own, named=any(map(own.get, STARTS)))
+        options = {name: it for name, it in found.items() if name not in OF_THE_COMMAND}
         yield spec_from(options), " ".join(starmap(_in_words, chosen[-1].items()))
 
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import Field, fields
+from contextlib import suppress
+from dataclasses import Field, fields, replace
 from math import isfinite
 from pathlib import Path
 from typing import Any, get_type_hints
@@ -16,9 +17,12 @@ from typing import Any, get_type_hints
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import OTHER_NAMES
 from harness.core.plan import Option, RunSpec
+from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
 from harness.runs.plan import plugins
-from harness.runs.plan.transaction_options import with_defaults
+from harness.runs.plan.hosting import is_unmanaged
+from harness.target.adapters.custom.user_client import has_only_transactions
+from harness.target.adapters.sql.url import without_password
 
 FIELDS: Mapping[str, Field[Any]] = {
     it.metadata["option"].flag: it for it in fields(RunSpec) if "option" in it.metadata
@@ -43,7 +47,7 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
             the command line, or a Python value. None means the default.
 
     Raises:
-        UsageError: an unknown option, or a value that is wrong or does not fit the others.
+        UsageError: an unknown option, or a wrong value.
     """
     known = {flag.removeprefix("--").replace("-", "_"): it for flag, it in FIELDS.items()}
     values: dict[str, Any] = {}
@@ -57,13 +61,12 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
             values[field.name] = parse(field, value)
         except UsageError as error:
             raise UsageError(f"{option_of(field).flag}: {error}") from error
+    given = tuple(sorted(values.keys() - {"yes"}))  # The permission is never stored.
     if values.get("hosts"):
-        if "nodes" in values:
-            raise UsageError("Each of the --hosts is a node. Remove --nodes.")
         values["nodes"] = len(values["hosts"])
     if isinstance(values.get("nodes"), tuple):
         values |= {"nodes": len(values["nodes"]), "names": values["nodes"]}
-    spec = with_defaults(RunSpec(**values), values.keys())
+    spec = _with_defaults(RunSpec(**values, given=given))
     if not spec.time_limit_s:
         raise UsageError("--time-limit must be more than 0")
     if spec.election_timeout_ms and len(spec.election_timeout_ms) not in (2, spec.nodes):
@@ -72,6 +75,20 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
             f"{spec.nodes} nodes"
         )
     return spec
+
+
+def _with_defaults(spec: RunSpec) -> RunSpec:
+    """Sets the defaults that depend on other options, and removes the passwords from the URLs."""
+    with suppress(UsageError):  # A wrong client is reported when the system is resolved.
+        if "workload" not in spec.given and (
+            spec.sql or spec.isolation or has_only_transactions(plugins.client(spec.client))
+        ):
+            spec = replace(spec, workload=LIST_APPEND)
+    if "nemeses" not in spec.given and is_unmanaged(spec):
+        spec = replace(spec, nemeses=())
+    return replace(
+        spec, sql=without_password(spec.sql), sql_replica=without_password(spec.sql_replica)
+    )
 
 
 def parse(field: Field[Any], value: Any) -> Any:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import importlib.util
 import os
 import sys
+from dataclasses import replace
 from functools import cache
 from importlib.metadata import EntryPoint
 from pathlib import Path
@@ -18,6 +19,7 @@ from harness.checker.checks.registry import CHECKERS
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.findings import register
+from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
@@ -101,6 +103,27 @@ def plug_in(file: str) -> dict[str, Any]:
         raise UsageError(f"plug-in {file}: The file has no target, workload, nemesis or checker.")
     load.cache_clear()
     return found
+
+
+def with_plugins(spec: RunSpec) -> RunSpec:
+    """Loads the plug-ins. If the target is a file, replaces it by the name of its target class.
+
+    Raises:
+        UsageError: a file cannot be loaded, or has no target.
+    """
+    for file in spec.plugins:
+        plug_in(file)
+    if not spec.target.endswith(".py"):
+        return spec
+    found = plug_in(spec.target).get("targets")
+    if found is None:
+        raise UsageError(f"{spec.target}: The file has no target class.")
+    return replace(spec, target=found.name, plugins=(*spec.plugins, spec.target))
+
+
+def is_known_system(name: str) -> bool:
+    """Whether a name is that of a target with its own client and servers."""
+    return name != "custom" and name in {*found("targets"), *PLUGGED["targets"]}
 
 
 def _classes_in(file: str, what: str) -> list[Any]:

@@ -1,8 +1,7 @@
-"""Checks that this machine and the target can do what a run needs."""
+"""What a run needs of this machine: a runtime, programs and libraries."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from importlib.util import find_spec
 
@@ -12,23 +11,16 @@ from harness.core.programs import BringsPrograms, HasFolders, Program, programs_
 from harness.core.protocols import (
     AcceptsExternalContainers,
     ExternalContainers,
-    HasFunctions,
-    Nemesis,
     Target,
-    Workload,
-    capability_of,
 )
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop, Simulable
-from harness.engine.conduct import NEEDS_DISKS
 from harness.runs.plan import plugins
 from harness.runtime import programs
 from harness.runtime.unmanaged import Unmanaged
 
 AUTO_ORDER = ("docker", "netns", "sim")
 """The runtimes that ``--runtime auto`` tries, in this order."""
-
-_EXTERNAL = "in containers that the harness did not start"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,88 +76,20 @@ def pick_runtime(name: str, target: Target | None = None) -> Picked:
     return Picked(runtime, "", "No runtime works here: " + "; ".join(reasons))
 
 
-def check_functions(workload: Workload, target: Target) -> None:
-    """Makes sure that the target has all functions that the workload calls.
+def check_programs(runtime: Runtime, target: Target, *, own_servers: bool) -> None:
+    """Makes sure that the client can run here, and with ``own_servers`` also the servers.
 
     Raises:
-        EnvironmentFailure: the target lacks some. The message names them, and the workloads that
-            work.
-    """
-    if not isinstance(target, HasFunctions):
-        return
-    missing = sorted(needed(workload) - target.functions)
-    if missing:
-        able = [
-            name
-            for name in plugins.found("workloads")
-            if needed(plugins.load("workloads", name)) <= target.functions
-        ]
-        use = f"Use --workload {' or '.join(able)}." if able else "No workload here can test it."
-        raise EnvironmentFailure(
-            f"Workload {workload.name} calls {', '.join(missing)}, but target {target.name} does "
-            f"not support this. {use}"
-        )
-
-
-def needed(workload: Workload) -> frozenset[str]:
-    """The functions that a workload always calls."""
-    optional: frozenset[str] = getattr(workload, "optional", frozenset())
-    return workload.functions - optional
-
-
-def check_runtime(
-    runtime: Runtime, nemeses: Mapping[str, Nemesis], target: Target, names: Iterable[str] = ()
-) -> None:
-    """Makes sure that the runtime can run the target and inject every fault.
-
-    ``names`` are the nemeses with their variants, as the user gave them.
-
-    Raises:
-        EnvironmentFailure: the runtime cannot do this. The message has the reason, and what to do
-            instead.
+        EnvironmentFailure: something is missing. The message describes what to do.
     """
     if isinstance(runtime, OwnsEventLoop) and not isinstance(target, Simulable):
         raise EnvironmentFailure(
             f"Target {target.name} has no simulated server. Use --runtime docker or netns."
         )
-    elsewhere = isinstance(target, ExternalContainers) or isinstance(runtime, OnOtherMachines)
-    needed = () if elsewhere else programs_of(target)
+    needed = programs_of(target) if own_servers else ()
     for missing in (lacking_library(target), *(lacking_program(runtime, it) for it in needed)):
         if missing:
             raise EnvironmentFailure(f"target {target.name}: {missing}")
-    variants = dict(map(plugins.variant_of, names))
-    for name, nemesis in nemeses.items():
-        variant = variants.get(name)
-        reason = lacks(runtime, nemesis, target, variant)
-        if reason:
-            able = [
-                f"{name}:{other}"
-                for other, it in nemesis.variants.items()
-                if it.needs and lacks(runtime, nemesis, target, other) is None
-            ]
-            if not able and variant and lacks(runtime, nemesis, target) is None:
-                able = [name]
-            rest = (
-                n for n, it in nemeses.items() if not lacks(runtime, it, target, variants.get(n))
-            )
-            others = ",".join(rest) or "none"
-            instead = f"Use {' or '.join(able)}" if able else f"Leave it out: --nemesis {others}"
-            asked = f"{name}:{variant}" if variant else name
-            raise EnvironmentFailure(f"Nemesis {asked} does not work here: {reason}. {instead}.")
-
-
-def lacks(
-    runtime: Runtime, nemesis: Nemesis, target: Target, variant: str | None = None
-) -> str | None:
-    """Why a nemesis does not work with this target and runtime; None if it does."""
-    unfit = nemesis.unfit(target, simulated=isinstance(runtime, OwnsEventLoop))
-    if unfit:
-        return f"target {target.name}: {unfit}"
-    capability = capability_of(nemesis, variant)
-    if isinstance(target, ExternalContainers) and capability in NEEDS_DISKS:
-        where = "on other machines" if isinstance(runtime, OnOtherMachines) else _EXTERNAL
-        return f"disk faults are not possible {where}"
-    return runtime.lacks(capability)
 
 
 def lacking_library(target: object) -> str | None:

@@ -1,91 +1,341 @@
-"""Makes the system under test from the options of a run."""
+"""The system under test, resolved from the options, and what it can do.
+
+Refusals, ``--nemesis all``, swarm, guided search, ``harness doctor`` and ``docs/features.md`` all
+ask :class:`System`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from functools import partial
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from enum import Enum, auto
+from functools import cached_property, partial
+from typing import Any, cast
 
-from harness.core.cluster import ServerSpec
-from harness.core.errors import UsageError
-from harness.core.plan import RunSpec
-from harness.core.protocols import Containers, HasChoices, Target, TargetOptions
+from harness.checker.checks.availability import AvailabilityCheck
+from harness.checker.checks.critical_errors import CriticalErrors
+from harness.checker.checks.registry import TRACED, checks_for_promise
+from harness.checker.checks.revisions import RevisionCheck
+from harness.checker.checks.without_quorum import QuorumCheck
+from harness.core.cluster import Cluster, Runtime
+from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.plan import REFERENCE, RunSpec
+from harness.core.protocols import (
+    AcceptsExternalContainers,
+    Client,
+    Containers,
+    ExplainsNodes,
+    ExternalContainers,
+    HasChoices,
+    HasTrace,
+    NeedsMajority,
+    ReportsRevision,
+    Target,
+    TargetOptions,
+    Workload,
+    capability_of,
+)
 from harness.core.remote import OnOtherMachines
+from harness.core.simulation import OwnsEventLoop
+from harness.core.verdict import LINEARIZABLE
+from harness.engine.conduct import NEEDS_DISKS
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.moving_nodes import FollowingClient
 from harness.runs.plan import plugins
-from harness.runs.plan.system_name import DEFAULT_TARGET, system_name
-from harness.runs.plan.transaction_options import model_of
-from harness.runtime.unmanaged import Unmanaged
+from harness.runs.plan.conflicts import Conflict
+from harness.runs.plan.hosting import Hosting, Servers
+from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.requirements import (
+    Picked,
+    as_asked,
+    check_programs,
+    pick_runtime,
+)
+from harness.runs.plan.system_name import system_name
+from harness.runs.plan.transaction_options import (
+    check_isolation,
+    isolation_notes,
+    levels,
+)
+from harness.runs.plan.workload import make_workload, model_of
+from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.sql.target import SqlTarget
 
+MakeClient = Callable[[Cluster, str, int], Client]
 
-def make_target(spec: RunSpec, runtime: object = None) -> Target:
-    """Creates the system under test. ``runtime`` is needed if the nodes are on other machines.
+_EXTERNAL = "in containers that the harness did not start"
 
-    Raises:
-        UsageError: an unknown target, an unknown bug, or options that do not fit each other.
+
+class ClientKind(Enum):
+    """What calls the system."""
+
+    BUILT_IN = auto()
+    """The target's own client."""
+    CLASS = auto()
+    PROGRAM = auto()
+    SQL = auto()
+    """The harness's SQL, over a URL or over the connections of a class."""
+    MAELSTROM = auto()
+
+
+class System(Hosting):
+    """A system's place, servers and client. It serves one run, because its target keeps state.
+
+    Attributes:
+        spec: the options, with all that follows from them without a look at a machine.
+        caller: the class or the command of ``--client``, or an empty text.
     """
-    # Whether the servers come from somewhere else, so that the target gives only the client.
-    is_external = bool(spec.compose or spec.containers)
-    is_remote = isinstance(runtime, OnOtherMachines)
-    if isinstance(runtime, OnOtherMachines):
-        is_external = not runtime.starts_servers() or bool(spec.kubernetes and not spec.server)
-    described = is_external or spec.server
-    if described and not (spec.client or spec.sql) and spec.target == DEFAULT_TARGET:
-        raise UsageError(
-            "No client given. Pass --client FILE.py (`harness new client NAME` writes one), "
-            "--sql URL, or use the client of a known system, for example --target etcd."
+
+    def __init__(self, spec: RunSpec) -> None:
+        """Connects to nothing, so that a wrong option is reported before what a machine lacks.
+
+        Raises:
+            UsageError: an unknown name, or options that do not fit each other.
+        """
+        super().__init__(spec)
+        self.caller = plugins.client(spec.client)
+        self.client = self._client()
+        model = model_of(spec)
+        spec = replace(self.spec, **self._implied(model))
+        self.target = self._target(spec, model)
+        self.spec = replace(spec, target=self.target.name)
+        self._workloads: dict[str, list[str]] = {}
+
+    def _client(self) -> ClientKind:
+        spec, has_servers = self.spec, self.servers is not Servers.BUILT_IN
+        if spec.maelstrom:
+            return ClientKind.MAELSTROM
+        if not (spec.client or spec.sql):
+            if has_servers and spec.target == REFERENCE:
+                raise UsageError(
+                    "No client given. Pass --client FILE.py (`harness new client NAME` writes "
+                    "one), --sql URL, or use the client of a known system, such as --target etcd."
+                )
+            return ClientKind.BUILT_IN
+        if not has_servers:
+            raise UsageError(
+                "No server given. Pass --unit, --pid-file, --containers or --server."
+                if self.remote
+                else f"No system given. {NEEDS_NODES} together with --client."
+            )
+        if spec.sql or (spec.workload and is_sql_client(self.caller)):
+            return ClientKind.SQL
+        return ClientKind.CLASS if isinstance(self.caller, type) else ClientKind.PROGRAM
+
+    def _implied(self, model: str | None) -> dict[str, Any]:
+        """The options that follow from the servers and the client."""
+        spec = self.spec
+        found: dict[str, Any] = levels(spec, model, is_sql=self.client is ClientKind.SQL)
+        if self.servers is Servers.UNMANAGED:
+            found |= {"runtime": Unmanaged.name, "nodes": len(spec.names) or 1}
+        if self.client is ClientKind.MAELSTROM:
+            # These are Maelstrom's names for nodes and for registers.
+            found["names"] = spec.names or tuple(f"n{number}" for number in range(spec.nodes))
+            found["workload"] = "lin-kv" if spec.workload == "register" else spec.workload
+            found["target"] = found["runtime"] = "maelstrom"
+        return found
+
+    def _target(self, spec: RunSpec, model: str | None) -> Target:
+        name = "custom" if self.caller else spec.target
+        kind: Any = SqlTarget if self.client is ClientKind.SQL else plugins.load("targets", name)
+        # A plug-in may have seeded bugs of its own.
+        is_ours = getattr(kind, "__module__", "").startswith("harness.")
+        if "bugs" in spec.given and spec.bugs and name != REFERENCE and is_ours:
+            raise Conflict.of(
+                "target", "bugs", f"conflict, because target {name} has no seeded bugs"
+            )
+        options = TargetOptions(
+            bugs=spec.bugs,
+            election_timeout_ms=spec.election_timeout_ms,
+            seed=spec.seed,
+            choices=made_choices(spec, kind.choices if isinstance(kind, HasChoices) else {}),
+            name=system_name(spec),
+            client=self.caller,
+            server=spec.server or spec.maelstrom,
+            workload=spec.workload,
+            host_network=spec.host_network,
+            model=model,
+            sql=spec.sql,
+            sql_replica=spec.sql_replica,
+            isolation=spec.isolation,
+            promise=spec.promise,
+            txn_pause_ms=spec.txn_pause_ms,
+            operation_timeout_s=spec.operation_timeout_s,
         )
-    if is_remote and (spec.client or spec.sql) and not described:
-        raise UsageError("No server given. Pass --unit, --pid-file, --containers or --server.")
-    if spec.client and not described and spec.runtime != Unmanaged.name:
-        raise UsageError(
-            "No system given. Pass --compose, --containers or --server together with --client."
+        target: Target = kind(options)
+        check_isolation(spec, target, model)
+        if self.servers.are_external:  # Runtimes and plug-ins ask for ExternalContainers.
+            found = Containers(spec.compose, () if self.remote else spec.containers, spec.upgrade)
+            cast(ExternalContainers, target).containers = found
+        return target
+
+    @property
+    def promise(self) -> str:
+        """What the system promises, in words. Empty if only the user knows it."""
+        return "" if self.caller or self.urls else self.target.promise
+
+    def wrapped(self, make: MakeClient) -> MakeClient:
+        """Adds to a target's clients what these servers need. Each call chooses new keys."""
+        if self.servers.are_external:
+            make = partial(FollowingClient, make)
+        # The system may still hold the data of an earlier run. The SQL client has its own table.
+        is_used = self.servers.are_external or self.servers.outlive_run
+        return with_fresh_keys(make) if is_used and self.client is not ClientKind.SQL else make
+
+    # -- runtime and nodes ----------------------------------------------------------------------
+
+    @cached_property
+    def picked(self) -> Picked:
+        """The choice of the runtime, which may not work here."""
+        return (
+            as_asked(self.remote) if self.remote else pick_runtime(self.spec.runtime, self.target)
         )
-    client = plugins.client(spec.client)
-    kind = SqlTarget if spec.workload and is_sql_client(client) else target_kind(spec)
-    options = TargetOptions(
-        bugs=spec.bugs,
-        election_timeout_ms=spec.election_timeout_ms,
-        seed=spec.seed,
-        choices=made_choices(spec, kind.choices if isinstance(kind, HasChoices) else {}),
-        name=system_name(spec),
-        client=client,
-        server=spec.server or spec.maelstrom,
-        workload=spec.workload,
-        host_network=spec.host_network,
-        model=model_of(spec),
-        sql=spec.sql,
-        sql_replica=spec.sql_replica,
-        isolation=spec.isolation,
-        promise=spec.promise,
-        txn_pause_ms=spec.txn_pause_ms,
-        operation_timeout_s=spec.operation_timeout_s,
-    )
-    made: Target = kind(options)
-    if is_external and is_remote:
-        made.server = lambda place: ServerSpec(())  # type: ignore[method-assign]  # noqa: ARG005
-    if is_external:
-        external = Containers(spec.compose, () if is_remote else spec.containers, spec.upgrade)
-        made.containers = external  # type: ignore[attr-defined]
-        made.client = partial(FollowingClient, made.client)  # type: ignore[method-assign]
-    # A volume or a running system may still hold the data of an earlier run.
-    if (is_external or spec.runtime == Unmanaged.name) and kind is not SqlTarget:
-        made.client = with_fresh_keys(made.client)  # type: ignore[method-assign, assignment]
-    return made
 
+    @property
+    def runtime(self) -> Runtime:
+        """The runtime. Raises EnvironmentFailure if it does not work here."""
+        self.picked.require()
+        return self.picked.runtime
 
-def target_kind(spec: RunSpec) -> Any:
-    """The class of the system under test. Its type is Any, because it can be from a plug-in.
+    @cached_property
+    def simulated(self) -> bool:
+        """Whether the nodes are simulated."""
+        return isinstance(self.picked.runtime, OwnsEventLoop)
 
-    Raises:
-        UsageError: an unknown target.
-    """
-    if spec.sql:
-        return SqlTarget
-    return plugins.load("targets", "custom" if spec.client else spec.target)
+    @property
+    def finds_nodes(self) -> bool:
+        """Whether the nodes are the user's machines or containers, which the runtime must find."""
+        return bool(self.remote) or isinstance(self.target, ExternalContainers)
+
+    def with_nodes(self) -> RunSpec:
+        """The options with the nodes that the system has now.
+
+        Raises:
+            UsageError, EnvironmentFailure: the nodes cannot be found, or differ from ``--nodes``.
+        """
+        spec = self.spec
+        if not self.finds_nodes:
+            return spec
+        if isinstance(runtime := self.runtime, OnOtherMachines):
+            names = runtime.node_names()
+        elif isinstance(runtime, AcceptsExternalContainers):
+            names = runtime.nodes_of(cast(ExternalContainers, self.target).containers, spec.names)
+        else:
+            raise UsageError(
+                f"Runtime {runtime.name} cannot use containers. Pass --runtime docker."
+            )
+        if "nodes" in spec.given and not spec.names and spec.nodes != len(names):
+            raise UsageError(
+                f"--nodes is {spec.nodes}, but the system has the nodes {','.join(names)}. Remove "
+                "--nodes, or pass names."
+            )
+        return replace(spec, nodes=len(names), names=names)
+
+    def notes(self, nodes: Sequence[str]) -> Iterator[str]:
+        """What was chosen automatically, and why."""
+        spec, runtime = self.spec, self.runtime
+        yield f"runtime {self.picked.why}"
+        if "target" in spec.given and not self.promise and plugins.is_known_system(spec.target):
+            yield f"target {spec.target} is only a name here: its client and servers are not used"
+        yield from isolation_notes(spec)
+        if isinstance(runtime, OnOtherMachines):
+            yield from runtime.affected()
+        elif self.finds_nodes:
+            why = runtime.why_nodes if isinstance(runtime, ExplainsNodes) else ""
+            yield f"nodes {' '.join(nodes)}{why and ': '}{why} (choose others with --nodes)"
+
+    # -- workloads and checks -------------------------------------------------------------------
+
+    def workloads(self, promise: str) -> list[str]:
+        """The installed workloads that the client can run, and whose checks fit a promise."""
+        if self.client in (ClientKind.PROGRAM, ClientKind.MAELSTROM):
+            return [self.spec.workload]  # A program does not say which functions it has.
+
+        def fits(name: str) -> bool:
+            try:
+                workload = make_workload(replace(self.spec, workload=name), self.target)
+                checks_for_promise(promise, workload.checkers)
+            except HarnessError:
+                return False
+            return not self._lacking(workload)
+
+        if promise not in self._workloads:  # A search asks for each of its runs.
+            self._workloads[promise] = [*filter(fits, plugins.found("workloads"))]
+        return self._workloads[promise]
+
+    def _lacking(self, workload: Workload) -> list[str]:
+        """The functions that a workload always calls, and that the client lacks."""
+        needed = workload.functions - getattr(workload, "optional", frozenset())
+        return sorted(needed - getattr(self.target, "functions", needed))
+
+    def require_functions(self, workload: Workload) -> None:
+        """Raises EnvironmentFailure if the client cannot run a workload."""
+        if missing := self._lacking(workload):
+            able = " or ".join(self.workloads(LINEARIZABLE))
+            use = f"Use --workload {able}." if able else "No workload here can test it."
+            raise EnvironmentFailure(
+                f"Workload {workload.name} calls {', '.join(missing)}, but target "
+                f"{self.target.name} does not support this. {use}"
+            )
+
+    def checks(self, workload: Workload) -> tuple[str, ...]:
+        """The checks of a workload for which the system has the data, and those of the system.
+
+        Raises:
+            UsageError: they do not fit the promise.
+        """
+        target = self.target
+        names = [it for it in workload.checkers if it not in TRACED or isinstance(target, HasTrace)]
+        if isinstance(target, NeedsMajority) and target.needs_majority:
+            names.append(QuorumCheck.name)
+            # On real nodes a busy machine can look like a cluster that does not serve.
+            if self.simulated:
+                names.append(AvailabilityCheck.name)
+        if isinstance(target, ReportsRevision) and target.gives_positions:
+            names.append(RevisionCheck.name)
+        if self.client is ClientKind.SQL:
+            names.append(CriticalErrors.name)
+        return checks_for_promise(self.spec.promise, names)
+
+    # -- faults ---------------------------------------------------------------------------------
+
+    def refusal(self, fault: str) -> str | None:
+        """Why a fault such as ``kill`` or ``kill:leader`` does not work. None if it works."""
+        family, variant = variant_of(fault)
+        nemesis = plugins.nemesis(family)
+        if unfit := nemesis.unfit(self.target, simulated=self.simulated):
+            return f"target {self.target.name}: {unfit}"
+        capability = capability_of(nemesis, variant)
+        if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):
+            return (
+                f"disk faults are not possible {'on other machines' if self.remote else _EXTERNAL}"
+            )
+        return self.runtime.lacks(capability)
+
+    def faults(self, *families: str) -> dict[str, str | None]:
+        """The :meth:`refusal` of these or all nemeses, and of each variant for which it differs."""
+        found: dict[str, str | None] = {}
+        for family in families or plugins.found("nemeses"):
+            found[family] = self.refusal(family)
+            for name in (f"{family}:{it}" for it in plugins.nemesis(family).variants):
+                if (reason := self.refusal(name)) != found[family]:
+                    found[name] = reason
+        return found
+
+    def require(self, faults: Sequence[str] = ()) -> None:
+        """Makes sure that the system can start here, and that these faults work.
+
+        Raises:
+            EnvironmentFailure: with the reason, and with what to do instead.
+        """
+        check_programs(self.runtime, self.target, own_servers=not self.finds_nodes)
+        for fault in faults:
+            if reason := self.refusal(fault):
+                able = [it for it, why in self.faults(variant_of(fault)[0]).items() if not why]
+                rest = ",".join(it for it in faults if not self.refusal(it)) or "none"
+                use = f"Use {' or '.join(able)}" if able else f"Leave it out: --nemesis {rest}"
+                raise EnvironmentFailure(f"Nemesis {fault} does not work here: {reason}. {use}.")
 
 
 def made_choices(spec: RunSpec, offered: Mapping[str, tuple[str, ...]]) -> Mapping[str, str]:

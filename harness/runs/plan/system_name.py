@@ -7,11 +7,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.core.plan import RunSpec
+from harness.core.plan import REFERENCE, RunSpec
 from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
-
-DEFAULT_TARGET = RunSpec().target
 
 _LAUNCHER = re.compile(r"(python|pypy|(ba|da|z)?sh|node|java|ruby|perl|dotnet|env|uv|go)[\d.]*")
 """Programs that only run another one."""
@@ -25,9 +23,9 @@ _VAGUE = re.compile(
 
 def system_name(spec: RunSpec) -> str:
     """The name of the system in reports: the target, or a name derived from how it starts."""
-    if spec.sql and spec.target == DEFAULT_TARGET:
+    if spec.sql and spec.target == REFERENCE:
         return dialect_of_url(spec.sql).title
-    if not spec.client or spec.target != DEFAULT_TARGET:
+    if not spec.client or spec.target != REFERENCE:
         return spec.target
     return next((it for it in _candidates(spec) if not _VAGUE.fullmatch(it)), "system")
 

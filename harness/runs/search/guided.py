@@ -8,7 +8,7 @@ other faults, or changes some of its options. Each run has its own command, whic
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
@@ -20,8 +20,8 @@ from harness.core.verdict import ExitCode
 from harness.reports.words import counted
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch, before, last_branch_ms
-from harness.runs.plan.system import target_kind
-from harness.runs.search.swarm import ANY_WORKLOAD, swarm, with_enough_nodes
+from harness.runs.plan.system import ClientKind, System
+from harness.runs.search.swarm import swarm, with_enough_nodes
 from harness.suites.campaign import RunSummary, State
 
 FIRST_RUNS = 8
@@ -73,9 +73,9 @@ class GuidedSearch:
         done: the results so far. The caller appends each one, in the order of the runs.
     """
 
-    def __init__(self, spec: RunSpec, runs: int, workloads: Collection[str] = ANY_WORKLOAD) -> None:
+    def __init__(self, spec: RunSpec, runs: int, system: System) -> None:
         self.done: list[RunSummary] = []
-        self._spec, self._runs, self._workloads = spec, runs, workloads
+        self._spec, self._runs, self._system = spec, runs, system
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
         self._learned = self._last_new = 0
@@ -88,9 +88,12 @@ class GuidedSearch:
             it: getattr(plugins.nemesis(plugins.variant_of(it)[0]), "weight", 1)
             for it in spec.nemeses
         }
-        target, given = target_kind(spec), {it.partition("=")[0] for it in spec.options}
+        target, given = system.target, {it.partition("=")[0] for it in spec.options}
         small = target.for_small_runs if isinstance(target, FitsSmallRuns) else ()
-        other = TXN in getattr(target, "functions", ()) and spec.workload not in TRANSACTION_MODELS
+        # The transactions of the user's own client would need a level and a promise of their own.
+        offered = system.client is ClientKind.BUILT_IN and TXN in getattr(target, "functions", ())
+        other = offered and spec.workload not in TRANSACTION_MODELS
+        workloads = system.workloads(spec.promise)
         self._transactions = [it for it in TRANSACTION_MODELS if other and it in workloads]
         self._small = [it for it in small if it.partition("=")[0] not in given]
         self._alone: dict[str, list[RunSpec]] = {it: [] for it in spec.nemeses}
@@ -163,7 +166,7 @@ class GuidedSearch:
         rng = derive(spec.seed, "guided/transactions")
         if self._transactions and rng.random() < TRANSACTIONS_SHARE:
             spec = replace(spec, workload=rng.choice(self._transactions))
-        return swarm(spec, workloads=self._workloads)
+        return swarm(spec, self._system)
 
     def _new(self) -> RunSpec:
         """A small run with dense faults, because such a run reaches the most states in a second."""

@@ -6,20 +6,16 @@ hide the effect of another.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from harness.checker.checks.registry import checks_for_promise
-from harness.core.errors import HarnessError, UsageError
 from harness.core.plan import RunSpec
-from harness.core.protocols import HasFunctions, HasHarmlessChoices
+from harness.core.protocols import HasHarmlessChoices
 from harness.core.rng import derive
 from harness.core.transactions import TRANSACTION_MODELS
-from harness.engine import PreparedRun
-from harness.runs.plan.prepare import make_nemeses, make_schedule, make_workload
-from harness.runs.plan.requirements import check_functions
-from harness.runs.plan.system import target_kind
+from harness.runs.plan.schedule import can_plan
+from harness.runs.plan.system import System
 
 NODES = (3, 3, 4, 5, 5, 7)
 CONCURRENCY = (4, 8, 10, 10, 20)
@@ -49,58 +45,29 @@ SHARES = (0.15, 0.3, 0.5)
 
 With all nemeses at once, few operations succeed, and little is tested.
 """
-ANY_WORKLOAD = frozenset((*WORKLOADS, *TRANSACTION_MODELS))
-
-
-def possible_workloads(run: PreparedRun) -> frozenset[str]:
-    """The workloads that can replace that of a run, because they fit its target and its promise."""
-    spec = run.plan.spec
-    if spec.maelstrom or (spec.client and not isinstance(run.target, HasFunctions)):
-        return frozenset()  # A program does not say which functions it has.
-
-    def fits(name: str) -> bool:
-        try:
-            workload = make_workload(replace(spec, workload=name), run.target)
-            check_functions(workload, run.target)
-            checks_for_promise(spec.promise, workload.checkers)
-        except HarnessError:
-            return False
-        return True
-
-    return frozenset(filter(fits, ANY_WORKLOAD))
 
 
 def with_enough_nodes(spec: RunSpec, given: int) -> RunSpec:
     """Returns to the user's number of nodes if a nemesis needs more than were chosen."""
-    try:
-        if spec.nodes < given:
-            make_schedule(replace(spec, branches=()), make_nemeses(spec.nemeses))
-    except UsageError:
-        return replace(spec, nodes=given)
-    return spec
+    is_enough = spec.nodes >= given or can_plan(spec, spec.nemeses)
+    return spec if is_enough else replace(spec, nodes=given)
 
 
-def swarm(
-    spec: RunSpec, *, nemeses: bool = True, workloads: Collection[str] = ANY_WORKLOAD
-) -> RunSpec:
+def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     """Returns a copy of the spec with the faults, workload and settings that its seed chooses.
 
     The copy has at least one of the given nemeses. Options of the target that the user has set are
     not changed. A workload of transactions stays, and the seed chooses the ``--txn-*`` options that
-    have their default values.
+    the user has not set.
 
     Args:
         nemeses: whether the seed also chooses among the nemeses, and their intensity.
-        workloads: those that the seed may choose (:func:`possible_workloads`).
-
-    Raises:
-        UsageError: there is no such target.
     """
     rng = derive(spec.seed, "swarm")
     # Every value is always drawn, so that one choice cannot change the next.
     nodes, concurrency = rng.choice(NODES), rng.choice(CONCURRENCY)
     rate, election, workload = rng.choice(RATES), rng.choice(ELECTIONS), rng.choice(WORKLOADS)
-    if workload not in workloads:
+    if workload not in (workloads := system.workloads(spec.promise)):
         others = [it for it in WORKLOADS if it in workloads] or [spec.workload]
         workload = derive(spec.seed, "swarm/workload").choice(others)
     intensity = rng.choice(INTENSITIES)
@@ -113,7 +80,7 @@ def swarm(
         kept = (rng.choice(spec.nemeses),)
     if not nemeses:
         kept, intensity = spec.nemeses, spec.intensity
-    options = tuple(_options(spec))
+    options = tuple(_options(spec, system.target))
     if spec.workload in TRANSACTION_MODELS:
         workload, spec = spec.workload, replace(spec, **_shape(spec))
     return replace(
@@ -134,13 +101,12 @@ def _shape(spec: RunSpec) -> dict[str, Any]:
     return {
         name: derive(spec.seed, f"swarm/{name}").choice(values)
         for name, values in TRANSACTIONS.items()
-        if getattr(spec, name) == getattr(RunSpec(), name)
+        if name not in spec.given
     }
 
 
-def _options(spec: RunSpec) -> Iterator[str]:
+def _options(spec: RunSpec, target: object) -> Iterator[str]:
     """Chooses values for the target's options, except those that change its promises."""
-    target = target_kind(spec)
     if not isinstance(target, HasHarmlessChoices):
         return
     given = {option.partition("=")[0] for option in spec.options}

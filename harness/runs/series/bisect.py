@@ -19,9 +19,8 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.verdict import ExitCode, gravest
 from harness.reports.words import counted, outcome, path_words
 from harness.runs.permission import confirm
+from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.moved_files import Move, start_folder
-from harness.runs.plan.other_machines import is_remote, remote_runtime
-from harness.runs.plan.prepare import with_plugins
 from harness.runs.series.git import Checkout, Mark
 from harness.runs.series.trial import CannotTest, Trial, build, trial
 from harness.store import load_run
@@ -135,11 +134,11 @@ class Bisection:
             UsageError: the user does not allow the runs.
         """
         spec = replace(self.plan.spec, runtime=self.plan.runtime)
-        if is_remote(spec) and not yes:
+        if spec.is_remote and not yes:
             move = Move(self.home.root, self.home.root, self.folder)
             with chdir(self.home.root / self.folder):
-                spec = with_plugins(move.test(move.system(spec)))
-                confirm(spec, remote_runtime(spec), spec.nemeses)
+                hosting = Hosting(move.test(move.system(spec)))
+                confirm(hosting.spec, hosting.remote, spec.nemeses)
         self.plan = self.plan.allowed(True)
 
     def step(self, passes: int) -> Tested:

@@ -13,7 +13,7 @@ from harness.core.programs import programs_of
 from harness.core.verdict import ExitCode
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare
-from harness.runs.plan.system import make_target
+from harness.runs.plan.system import System
 from harness.runs.series.job import summary_of
 from harness.runtime import programs
 from harness.suites.campaign import RunSummary
@@ -160,7 +160,7 @@ def _first_run(ends: set[ExitCode], spec: RunSpec, tries: int, out: Path) -> Run
 
     Stops after ``tries`` runs. Returns the last run, whatever its exit code is.
     """
-    for program in programs_of(make_target(spec)):
+    for program in programs_of(System(spec).target):
         if program.origin:
             programs.get(program.origin)
     for seed in range(1, tries + 1):

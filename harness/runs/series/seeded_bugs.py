@@ -136,8 +136,8 @@ def cells(
     ways = tuple(ways)
     for bug in (None, *bugs):
         for name, mix in ways:
-            spec = replace(base, nemeses=mix.nemeses, intensity=mix.intensity)
-            spec = replace(prepare(spec).plan.spec, bugs=() if bug is None else (bug,))
+            run = prepare(replace(base, nemeses=mix.nemeses, intensity=mix.intensity))
+            spec = replace(run.plan.spec, bugs=() if bug is None else (bug,))
             drawn = mix.draws != "nothing"
             for workload in workloads or ((CHOSEN_BY_SEED,) if drawn else WORKLOADS):
                 specs = [replace(spec, seed=base.seed + number) for number in range(seeds)]
@@ -145,7 +145,7 @@ def cells(
                 if turns:
                     specs = [replace(it, workload=turns[it.seed % len(turns)]) for it in specs]
                 if drawn:
-                    specs = [swarm(item, nemeses=mix.draws == "all") for item in specs]
+                    specs = [swarm(item, run.system, nemeses=mix.draws == "all") for item in specs]
                 if mix.nodes is not None:
                     specs = [replace(item, nodes=mix.nodes) for item in specs]
                 if workload != CHOSEN_BY_SEED:

@@ -20,8 +20,9 @@ from harness.core.verdict import ExitCode
 from harness.reports.words import outcome
 from harness.runs.permission import confirm, scope
 from harness.runs.plan.config import combinations
-from harness.runs.plan.other_machines import MACHINE_OPTIONS, is_remote, remote_runtime
-from harness.runs.plan.prepare import prepare, with_plugins
+from harness.runs.plan.conflicts import MACHINE_OPTIONS
+from harness.runs.plan.hosting import Hosting
+from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
 from harness.runs.series.dask_executor import distribute
 from harness.runs.series.job import SuiteJob
@@ -64,7 +65,7 @@ def checked(config: Path, *, elsewhere: bool) -> Iterator[Combination]:
             plan = prepare(asked.spec).plan
             spec = replace(plan.spec, seed=0, runtime=plan.runtime)
         except HarnessError as error:
-            if is_remote(given) or not (elsewhere and isinstance(error, EnvironmentFailure)):
+            if given.is_remote or not (elsewhere and isinstance(error, EnvironmentFailure)):
                 name = system_name(asked.spec)
                 named = replace(asked, spec=replace(asked.spec, target=name))
                 error.args = (f"{named}: {error}",)
@@ -82,8 +83,8 @@ def confirm_all(specs: Iterable[RunSpec], config: Path) -> None:
         UsageError: the user does not allow some runs.
     """
     groups: dict[object, tuple[RunSpec, OnOtherMachines, list[str]]] = {}
-    for spec in filter(is_remote, specs):
-        runtime = remote_runtime(with_plugins(spec))
+    for spec in (it for it in specs if it.is_remote):
+        runtime = Hosting(spec).remote
         assert isinstance(runtime, OnOtherMachines)
         groups.setdefault(scope(spec, runtime), (spec, runtime, []))[2].extend(spec.nemeses)
     machines = attrgetter(*MACHINE_OPTIONS)
@@ -166,7 +167,7 @@ class SuiteRun:
         until = began + budget_s
         if self.scheduler:
             # Two workers must not inject faults into the same machines, so these runs stay here.
-            remote = [it for it in real if is_remote(self.made[it].spec)]
+            remote = [it for it in real if self.made[it].spec.is_remote]
             real = [it for it in real if it not in remote]
             end = began + budget_s * len(remote) / len(self.made) if remote else began
             yield from _in_time(campaign(self._missing(Queue(remote, end, real_s)), job, 1), end)
@@ -188,7 +189,7 @@ class SuiteRun:
 
     def _simulated(self, spec: RunSpec) -> bool:
         try:
-            return not is_remote(spec) and prepare(spec).simulated
+            return not spec.is_remote and prepare(spec).simulated
         except EnvironmentFailure:  # another machine may have what it needs
             if not self.scheduler:
                 raise

@@ -58,7 +58,7 @@ class ManifestRuntime(RemoteRuntime):
 
     def node_names(self) -> tuple[str, ...]:
         spec, pods = self._system.spec, self._system.manifest.pods
-        if spec.names not in ((), pods) or spec.nodes not in (RunSpec().nodes, len(pods)):
+        if spec.names not in ((), pods):
             raise UsageError(
                 f"The nodes are the {len(pods)} Pods of {spec.kubernetes}. Remove --nodes, and "
                 "change the StatefulSet's replicas if needed."

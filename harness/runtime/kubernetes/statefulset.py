@@ -172,8 +172,7 @@ class _System:
                 raise unknown("Pod", name, pods)
         if not pods:
             raise EnvironmentFailure(f"{spec.kubernetes} has no replicas. Scale it up first.")
-        is_counted = spec.nodes not in (RunSpec().nodes, len(pods))
-        if not spec.names and (is_counted or len(pods) > MAX_NODES):
+        if not spec.names and len(pods) > MAX_NODES:
             raise UsageError(
                 f"{spec.kubernetes} has {len(pods)} Pods. Choose at most {MAX_NODES} by name, "
                 f"such as --nodes {','.join(pods[:3])}."

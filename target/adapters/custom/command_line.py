@@ -19,6 +19,7 @@ from pathlib import Path
 
 from harness.core.cluster import Cluster, Place
 from harness.core.errors import UsageError
+from harness.core.programs import Program
 from harness.target.adapters.custom.client_node import Node
 
 _SIMPLE = r"\{(node|index|address|home|data)\}"
@@ -42,6 +43,13 @@ def words_of(command: str) -> list[str]:
         raise UsageError("the command is empty")
     first, *others = words
     return [_found(first) if "/" in first else first, *map(_found, others)]
+
+
+def needs_of(command: str) -> tuple[tuple[Program], tuple[str, ...]]:
+    """The program of a server's command, and the folders of the files that it names."""
+    words = words_of(command)
+    files = (Path(it) for it in words if Path(it).is_absolute())
+    return (Program(words[0], ""),), tuple({str(it.parent) for it in files if it.is_file()})
 
 
 def _found(word: str) -> str:

@@ -6,7 +6,6 @@ import asyncio
 import re
 from collections.abc import Mapping
 from itertools import chain
-from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Cluster, Place, ServerSpec
@@ -19,7 +18,7 @@ from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
 from harness.core.values import Value, show
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.client_settings import settings_of_class, settings_of_program
-from harness.target.adapters.custom.command_line import expand, words_of
+from harness.target.adapters.custom.command_line import expand, needs_of
 from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.program_client import LEADER, ProgramClient
 from harness.target.adapters.custom.steps import Pauses
@@ -135,10 +134,7 @@ class CustomTarget:
             # Reports an unknown placeholder early.
             expand(self._server, Place("n1", {"n1": "127.0.0.1"}, "", "", ""))
         if options.server or (self._server and not self.programs):
-            program, *others = words_of(self._server)
-            self.programs = (Program(program, ""),)
-            files = (Path(it) for it in (program, *others) if Path(it).is_absolute())
-            self.folders = tuple({str(it.parent) for it in files if it.is_file()})
+            self.programs, self.folders = needs_of(self._server)
 
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""

@@ -21,9 +21,9 @@ from harness.sql.dialects import (
     ASK_VERSION,
     BEGIN,
     ROLLBACK,
-    SQLITE,
     Dialect,
     Statement,
+    dialect_of_library,
     dialect_of_version,
 )
 from harness.target.adapters.custom.client_node import Node
@@ -156,15 +156,14 @@ class Session:
         if hasattr(connection, "prepare_threshold"):
             connection.prepare_threshold = None  # Prepared statements would stay in a pool.
         connection.commit()  # ``connect`` may have begun a transaction with its own settings
-        is_sqlite = any("sqlite" in it for it in modules)
-        if is_sqlite:
+        if embedded := dialect_of_library(modules):
             connection.isolation_level = None
         elif callable(getattr(connection, "autocommit", None)):
             connection.autocommit(True)
         else:
             connection.autocommit = True
         self._cursor = connection.cursor()
-        self.dialect = SQLITE if is_sqlite else self._ask_dialect()
+        self.dialect = embedded or self._ask_dialect()
         for limit in self.dialect.limits:
             with suppress(Exception):  # If the connection is lost, the next statement fails.
                 self._execute(limit.format(seconds=ceil(timeout_s)))

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from harness.core.errors import UsageError
-from harness.sql.dialects import MYSQL, Dialect, dialect_of_url
+from harness.sql.dialects import Dialect, dialect_of_url
 from harness.target.adapters.custom.client_node import Address, Node
 from harness.target.adapters.sql.drivers import CONNECT, parameters_of
 
@@ -181,7 +181,7 @@ class Url:
         if not dialect.port:
             slash, file = text.partition("://")[2][:1], _expanded(text.partition(":///")[2])
             if slash != "/" or file in ("", ":memory:") or "?" in file:
-                raise UsageError("The URL of SQLite must name only a file: sqlite:///test.db")
+                raise UsageError(f"This URL must name only a file: {dialect.name}:///test.db")
             return cls(dialect, (), file)
         example = f"{dialect.name}://USER:PASSWORD@{{address:{dialect.port}}}/DATABASE"
         found = [_HOST.fullmatch(it) for it in parts.hosts.split(",")] if parts.hosts else []
@@ -199,7 +199,7 @@ class Url:
         user, _, password = (parts.login or "").partition(":")
         database, user, password = map(_expanded, (parts.path[1:], user, password))
         several = len(hosts) > 1 or any(it.name == _ALL for it in hosts)
-        if dialect.driver == MYSQL.driver and (several or not database):
+        if dialect.one_host and (several or not database):
             raise UsageError(f"The URL must name one host and a database. Write {example}.")
         settings = {name: _expanded(it) for name, it in parts.parameters if it}
         return cls(dialect, hosts, database, user, password, settings)

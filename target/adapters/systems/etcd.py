@@ -15,6 +15,7 @@ from harness.core.operations import Call, Outcome
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
+from harness.target.adapters.custom.command_line import expand, needs_of
 from harness.target.adapters.http import HttpClient, query
 from harness.target.adapters.readiness import await_leader
 from harness.target.adapters.systems.builds import installed_or
@@ -51,6 +52,9 @@ class EtcdTarget:
             raise UsageError("target etcd has no seeded bugs (--bug is for --target raft)")
         if options.choices.get("version") == "3.5":
             self.programs = (installed_or(ETCD_3_5, r"3\.5"),)
+        self._server = options.server
+        if self._server:
+            self.programs, self.folders = needs_of(self._server)
         self._election_ms = min(options.election_timeout_ms, default=ELECTION_TIMEOUT_MS)
         self._serializable = options.choices.get("reads") == "serializable"
         self.needs_majority = not self._serializable
@@ -67,6 +71,8 @@ class EtcdTarget:
 
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""
+        if self._server:
+            return ServerSpec(expand(self._server, place))
         peers = {node: f"http://{at}:{PEER_PORT}" for node, at in place.addresses.items()}
         peer, client = peers[place.node], f"http://{place.addresses[place.node]}:{CLIENT_PORT}"
         argv = [self.programs[0].path, "--name", place.node, "--data-dir", f"{place.home}/data"]

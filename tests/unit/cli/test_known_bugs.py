@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runs.plan.prepare import make_nemeses, make_schedule, make_workload
-from harness.runs.plan.requirements import check_functions
-from harness.runs.plan.system import make_target
+from harness.runs.plan.schedule import make_nemeses, make_schedule
+from harness.runs.plan.system import System
+from harness.runs.plan.workload import make_workload
 from harness.runs.series.known_bugs import KNOWN_BUGS, KnownBug
 
 
@@ -14,6 +14,6 @@ from harness.runs.series.known_bugs import KNOWN_BUGS, KnownBug
 def test_the_run_with_the_bug_and_the_control_can_be_planned(bug: KnownBug) -> None:
     assert bug.shown != bug.control
     for spec in (bug.shown, bug.control):
-        target = make_target(spec)
-        check_functions(make_workload(spec, target), target)
+        system = System(spec)
+        system.require_functions(make_workload(spec, system.target))
         assert bool(make_schedule(spec, make_nemeses(spec.nemeses))) is bool(spec.nemeses)

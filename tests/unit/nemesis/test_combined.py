@@ -14,7 +14,7 @@ from harness.core.plan import RunSpec
 from harness.core.units import SECOND
 from harness.engine.failovers import periods
 from harness.nemesis.pause import Pause
-from harness.runs.plan.prepare import make_nemeses, make_schedule
+from harness.runs.plan.schedule import make_nemeses, make_schedule
 
 NAMES = ("partition", "kill", "pause", "power", "clock", "slow", "restart", "disk", "transfer")
 seeds = st.integers(0, 10**7)

@@ -14,6 +14,7 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
 from harness.runs.judge.adequacy import adequacy
+from harness.runs.plan.system import System
 from harness.runs.search.swarm import swarm
 from harness.runs.series.seeded_bugs import MIXES, cells
 from tests.unit.check.make import FAIL, OK, history, operation, record
@@ -114,7 +115,8 @@ def test_a_later_commit_needs_a_higher_revision(step, verdict):
 
 
 def test_swarm_keeps_the_workload_and_the_options_that_were_given():
-    specs = [swarm(RunSpec(workload="rw-register", txn_keys=3, seed=it)) for it in range(20)]
+    system = System(RunSpec(workload="rw-register", txn_keys=3, given=("txn_keys",)))
+    specs = [swarm(replace(system.spec, seed=it), system) for it in range(20)]
     assert {(it.workload, it.txn_keys) for it in specs} == {("rw-register", 3)}
     assert {it.txn_length for it in specs} == {2, 4, 8}
 

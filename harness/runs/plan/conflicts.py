@@ -1,0 +1,77 @@
+"""Which options of a run contradict each other, and which have no meaning alone."""
+
+from __future__ import annotations
+
+from itertools import combinations
+
+from harness.core.errors import UsageError
+from harness.core.plan import FLAGS, REFERENCE, RunSpec
+
+DETAILS = {
+    "hosts": ("unit", "pid_file", "start_command", "ssh"),
+    "kubernetes": ("namespace", "kubectl", "agent_image", "agent_namespace"),
+}
+"""The options that name other machines, each with the options that have no meaning without it."""
+
+MACHINE_OPTIONS = (*DETAILS, *DETAILS["hosts"], *DETAILS["kubernetes"], "containers")
+"""The options that say which machines and which running servers are meant."""
+
+NEEDED_BY = {
+    **DETAILS,
+    "pid_file": ("start_command",),
+    "compose": ("upgrade",),
+    "sql": ("sql_replica",),
+}
+
+ONE_OF = (
+    (("hosts", "kubernetes", "compose", "maelstrom"), "both say where the nodes run"),
+    (("hosts", "nodes"), "both name the nodes"),
+    (("compose", "containers", "unit", "pid_file", "server", "maelstrom"), "both give the servers"),
+    (("client", "sql", "maelstrom"), "both give the client"),
+    (("client", "sql", "maelstrom", "bugs"), "mean different systems"),
+    (("hosts", "kubernetes", "upgrade"), "do not work together"),
+)
+"""Groups of options that exclude each other, each with the reason."""
+
+
+class Conflict(UsageError):
+    """Two options do not fit each other. ``options`` are their fields in :class:`RunSpec`."""
+
+    def __init__(self, message: str, *options: str) -> None:
+        super().__init__(message)
+        self.options = options
+
+    @classmethod
+    def of(cls, one: str, other: str, why: str) -> Conflict:
+        """The error for options that exclude each other."""
+        return cls(f"{FLAGS[one]} and {FLAGS[other]} {why}. Pass only one of them.", one, other)
+
+
+def has_own_client(target: str) -> bool:
+    """Whether a value of ``--target`` cannot be meant as a mere name for the user's system."""
+    return target == REFERENCE or target.endswith(".py")
+
+
+def check_options(spec: RunSpec) -> None:
+    """Makes sure that none of the options that name the system would be ignored.
+
+    Raises:
+        Conflict: two options exclude each other, or one needs the other.
+    """
+    given = {name for name in spec.given if getattr(spec, name)}
+    if spec.kubernetes:
+        given.discard("containers")  # It only chooses among the containers of a Pod.
+    for group, why in ONE_OF:
+        for one, other in combinations((it for it in group if it in given), 2):
+            raise Conflict.of(one, other, why)
+    for needed, names in NEEDED_BY.items():
+        for name in (it for it in names if it in given and needed not in given):
+            words = "{0} needs {1}. Pass {1}, or remove {0}.".format(FLAGS[name], FLAGS[needed])
+            raise Conflict(words, name, needed)
+    if "target" in given and has_own_client(spec.target):
+        for name in given & {"client", "sql"}:
+            raise Conflict.of("target", name, "both give the client")
+    if spec.maelstrom and "target" in given and spec.target != "maelstrom":
+        raise Conflict.of("target", "maelstrom", "mean different systems")
+    if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
+        raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")

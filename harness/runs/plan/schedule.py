@@ -1,0 +1,74 @@
+"""Plans the faults of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from harness.core.errors import UsageError, unknown
+from harness.core.faults import FaultStep
+from harness.core.plan import RunSpec
+from harness.core.protocols import (
+    Nemesis,
+)
+from harness.core.rng import derive
+from harness.core.units import SECOND
+from harness.nemesis.combined import combined
+from harness.nemesis.planner import Family, thinned
+from harness.runs.plan import plugins
+from harness.runs.plan.branches import before, branched
+from harness.runs.plan.plugins import variant_of
+
+
+def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
+    """Creates the nemeses of a run. The keys are their names without variants.
+
+    Raises:
+        UsageError: an unknown name or variant, or a nemesis that is named twice.
+    """
+    made: dict[str, Nemesis] = {}
+    for name in names:
+        family, variant = variant_of(name)
+        if family in made:
+            raise UsageError(f"nemesis {family!r} is named twice")
+        nemesis = plugins.nemesis(family)
+        if variant is not None and variant not in nemesis.variants:
+            raise unknown("nemesis", name, [f"{family}:{item}" for item in nemesis.variants])
+        made[family] = nemesis
+    return made
+
+
+def make_schedule(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> tuple[FaultStep, ...]:
+    """Plans the faults of all nemeses, in order of time.
+
+    Each nemesis has its own random stream, so its random choices do not depend on the others.
+
+    Raises:
+        UsageError: a nemesis needs more nodes, or a branch is wrong.
+    """
+    if spec.branches:
+        return branched(make_schedule(before(spec, 0), nemeses), spec, nemeses)
+    load_ns = round(spec.time_limit_s * SECOND)
+    variants = dict(map(variant_of, spec.nemeses))
+    streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
+
+    def plan(name: str, variant: str | None) -> tuple[FaultStep, ...]:
+        return nemeses[name].plan(streams[name], spec.node_names, load_ns, variant, spec.intensity)
+
+    # A plug-in that chooses the times of its faults itself keeps them.
+    shared = {name: it for name, it in variants.items() if type(nemeses[name]).plan is Family.plan}
+    rng = derive(spec.seed, "schedule")
+    if len(shared) < 2 or spec.intensity == "brutal":
+        shared = {}
+    steps = combined(rng, shared, plan, load_ns, len(spec.node_names)) if shared else ()
+    own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
+    return thinned(rng, (*steps, *own), spec.intensity) if own else steps
+
+
+def can_plan(spec: RunSpec, names: tuple[str, ...]) -> bool:
+    """Whether a run has enough nodes and time for these nemeses."""
+    try:
+        make_schedule(replace(spec, nemeses=names, branches=()), make_nemeses(names))
+    except UsageError:
+        return False
+    return True

@@ -1,0 +1,57 @@
+"""Makes the workload of a run."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from harness.checker.models.registry import parse_model
+from harness.core.errors import UsageError
+from harness.core.plan import RunSpec
+from harness.core.protocols import (
+    HasFunctions,
+    Target,
+    Workload,
+    WorkloadOptions,
+)
+from harness.core.rng import derive
+from harness.core.transactions import TRANSACTION_MODELS
+from harness.runs.plan import plugins
+from harness.workloads import maelstrom
+
+
+def workload_kind(spec: RunSpec) -> Any:
+    """The class of the workload. Raises UsageError if it is unknown."""
+    if spec.maelstrom:
+        return maelstrom.WORKLOADS[spec.workload]
+    return plugins.load("workloads", spec.workload)
+
+
+def make_workload(spec: RunSpec, target: Target | None = None) -> Workload:
+    """Creates the workload. The workload does not call optional functions that the target lacks.
+
+    Raises:
+        UsageError: the workload, its model or one of its checks is unknown.
+    """
+    kind = workload_kind(spec)
+    functions = target.functions if isinstance(target, HasFunctions) else kind.functions
+    lacking = kind.functions - functions
+    shape = spec.txn_length, spec.txn_keys, spec.txn_contention, spec.txn_reads
+    options = WorkloadOptions(spec.node_names, spec.concurrency, lacking, *shape)
+    made: Workload = kind(derive(spec.seed, f"workload/{spec.workload}"), options)
+    try:
+        if made.model is not None and made.model not in TRANSACTION_MODELS:
+            parse_model(made.model)
+        for name in made.checkers:
+            plugins.checker(name)
+    except UsageError as error:
+        raise UsageError(f"workload {spec.workload}: {error}") from error
+    return made
+
+
+def model_of(spec: RunSpec) -> str | None:
+    """The model of the workload. None if it has none, or if the workload is unknown."""
+    with suppress(UsageError):  # It is reported when the workload is made.
+        model: str | None = getattr(plugins.load("workloads", spec.workload), "model", None)
+        return model
+    return None
