@@ -116,7 +116,7 @@ def overridden(
     target = str(found.get("target"))
     calls = [it for it in ("client", "sql") if found.get(it)]
     is_other = own.get("target") and target != shared.get("target") and not named
-    if is_other and plugins.is_known_system(target):
+    if is_other and not has_own_client(target) and plugins.is_known_system(target):
         for name in (it for it in calls if it not in own):
             raise Conflict.of("target", name, "both give the client")
     replaced = {

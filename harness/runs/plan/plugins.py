@@ -13,9 +13,12 @@ from dataclasses import replace
 from functools import cache
 from importlib.metadata import EntryPoint
 from pathlib import Path
+from types import ModuleType
 from typing import Any, cast
 
+from harness.checker import Model
 from harness.checker.checks.registry import CHECKERS
+from harness.checker.models import registry
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.findings import register
@@ -23,6 +26,7 @@ from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
+from harness.workloads.definitions import define_functions
 
 KINDS = {
     "targets": "target",
@@ -85,7 +89,7 @@ _METHODS = {
 
 
 def plug_in(file: str) -> dict[str, Any]:
-    """Registers the targets, workloads, nemeses, runtimes and checkers in a Python file.
+    """Registers the targets, workloads, nemeses, runtimes, checkers and models in a Python file.
 
     Returns:
         The last class of each kind.
@@ -94,12 +98,15 @@ def plug_in(file: str) -> dict[str, Any]:
         UsageError: there is no such file, it cannot be imported, or it has no class of these kinds.
     """
     found: dict[str, Any] = {}
-    for made in _classes_in(file, "plug-in"):
+    module = _import(file, "plug-in")
+    models = {it.name: it for it in vars(module).values() if isinstance(it, Model)}
+    registry.PLUGGED.update(models)
+    for made in _classes_in(module):
         for kind, method in _METHODS.items():
             if hasattr(made, method) and isinstance(getattr(made, "name", None), str):
                 PLUGGED[kind][made.name] = made
                 found[kind] = made
-    if not found:
+    if not found and not models:
         raise UsageError(f"plug-in {file}: The file has no target, workload, nemesis or checker.")
     load.cache_clear()
     return found
@@ -126,8 +133,8 @@ def is_known_system(name: str) -> bool:
     return name != "custom" and name in {*found("targets"), *PLUGGED["targets"]}
 
 
-def _classes_in(file: str, what: str) -> list[Any]:
-    """The classes that a file defines.
+def _import(file: str, what: str) -> ModuleType:
+    """Imports a file of the user.
 
     Raises:
         UsageError: there is no such file, or it cannot be imported.
@@ -146,8 +153,13 @@ def _classes_in(file: str, what: str) -> list[Any]:
         spec.loader.exec_module(module)
     except (Exception, SystemExit) as error:  # the import runs code of the user
         raise UsageError(f"{what} {file}: {type(error).__name__}: {error}") from error
+    return module
+
+
+def _classes_in(module: ModuleType) -> list[Any]:
+    """The classes that a file defines."""
     classes = (it for it in vars(module).values() if isinstance(it, type))
-    return [it for it in classes if it.__module__ == name]
+    return [it for it in classes if it.__module__ == module.__name__]
 
 
 def names_a_class(text: str) -> bool:
@@ -168,7 +180,7 @@ def client(text: str) -> type | str:
     file, _, name = text.partition(":")
     if text in CLIENT_CLASSES or not names_a_class(text):
         return CLIENT_CLASSES.get(text, text)
-    classes = {it.__name__: it for it in _classes_in(file, "client")}
+    classes = {it.__name__: it for it in _classes_in(_import(file, "client"))}
     if name in classes:
         return cast(type, classes[name])
     # A client for harness.cluster() may have only methods of its own.
@@ -191,6 +203,17 @@ def variant_of(name: str) -> tuple[str, str | None]:
     """Splits ``partition:leader`` into ``partition`` and ``leader``."""
     family, colon, variant = name.partition(":")
     return family, variant if colon else None
+
+
+def workload(name: str) -> Any:
+    """The class of a workload, whose functions are then registered. None if it is unknown.
+
+    Raises:
+        UsageError: the definition of a function is wrong.
+    """
+    kind = load("workloads", name) if name in {*PLUGGED["workloads"], *found("workloads")} else None
+    define_functions(kind)
+    return kind
 
 
 def nemesis(name: str) -> Nemesis:

@@ -19,6 +19,7 @@ from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.cluster import Cluster, Runtime
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.operations import Call
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.protocols import (
     AcceptsExternalContainers,
@@ -57,10 +58,11 @@ from harness.runs.plan.transaction_options import (
     isolation_notes,
     levels,
 )
-from harness.runs.plan.workload import make_workload, model_of
+from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.sql.target import SqlTarget
+from harness.workloads.definitions import probe_of
 
 MakeClient = Callable[[Cluster, str, int], Client]
 
@@ -94,11 +96,12 @@ class System(Hosting):
             UsageError: an unknown name, or options that do not fit each other.
         """
         super().__init__(spec)
+        workload = plugins.workload(spec.workload)  # The client may have its new functions.
         self.caller = plugins.client(spec.client)
         self.client = self._client()
-        model = model_of(spec)
+        model = getattr(workload, "model", None)
         spec = replace(self.spec, **self._implied(model))
-        self.target = self._target(spec, model)
+        self.target = self._target(spec, model, probe_of(workload))
         self.spec = replace(spec, target=self.target.name)
         self._workloads: dict[str, list[str]] = {}
 
@@ -136,7 +139,7 @@ class System(Hosting):
             found["target"] = found["runtime"] = "maelstrom"
         return found
 
-    def _target(self, spec: RunSpec, model: str | None) -> Target:
+    def _target(self, spec: RunSpec, model: str | None, probe: Call | None) -> Target:
         name = "custom" if self.caller else spec.target
         kind: Any = SqlTarget if self.client is ClientKind.SQL else plugins.load("targets", name)
         # A plug-in may have seeded bugs of its own.
@@ -156,6 +159,7 @@ class System(Hosting):
             workload=spec.workload,
             host_network=spec.host_network,
             model=model,
+            probe=probe,
             sql=spec.sql,
             sql_replica=spec.sql_replica,
             isolation=spec.isolation,

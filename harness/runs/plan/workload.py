@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Any
 
 from harness.checker.models.registry import parse_model
@@ -47,11 +46,3 @@ def make_workload(spec: RunSpec, target: Target | None = None) -> Workload:
     except UsageError as error:
         raise UsageError(f"workload {spec.workload}: {error}") from error
     return made
-
-
-def model_of(spec: RunSpec) -> str | None:
-    """The model of the workload. None if it has none, or if the workload is unknown."""
-    with suppress(UsageError):  # It is reported when the workload is made.
-        model: str | None = getattr(plugins.load("workloads", spec.workload), "model", None)
-        return model
-    return None

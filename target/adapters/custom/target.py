@@ -10,7 +10,7 @@ from typing import Any
 
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
-from harness.core.operations import MISMATCH, Call, Outcome
+from harness.core.operations import BUILT_IN, MISMATCH, Call, Outcome
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
 from harness.core.settings import Settings
@@ -37,8 +37,12 @@ from harness.target.adapters.readiness import (
     running_nodes,
 )
 
-PROBES = {"read": None, "dequeue": None, "generate": None, "snapshot": ("x",), "acquire": 0}
-"""Harmless calls that show whether a node serves, as pairs of function and argument.
+PROBES = (
+    *(Call(f, "ready") for f, it in BUILT_IN.items() if it.result and not it.argument),
+    Call("snapshot", "ready", ("x",)),
+    Call("acquire", "ready", 0),
+)
+"""Harmless calls that show whether a node serves.
 
 They use a key that no workload uses.
 """
@@ -246,17 +250,15 @@ class CustomTarget:
 
     async def _probe(self, cluster: Cluster, node: str) -> tuple[bool, str]:
         """Calls a node. Returns whether it answered, and what is wrong with it, if anything."""
-        functions = getattr(self, "functions", PROBES)
-        f = next((it for it in PROBES if it in functions), None)
+        functions = getattr(self, "functions", {"read"})
+        call = self._options.probe or next((it for it in PROBES if it.f in functions), None)
         if self._options.model in TRANSACTION_MODELS:
-            f, writes = TXN, False
-        elif f is None:
+            call = EMPTY_READ
+        if call is None:
             return True, ""
-        else:
-            writes = "write" in functions
+        f, writes = call.f, call in PROBES and "write" in functions
         client = self._new_client(cluster, node)
         try:
-            call = EMPTY_READ if f == TXN else Call(f, "ready", PROBES[f])
             done = await client.invoke(call, STATUS_S)
             answered = client.answered
             if f == TXN and done.outcome is Outcome.OK and done.value != call.value:
