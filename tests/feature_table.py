@@ -64,7 +64,7 @@ def systems() -> Iterator[System]:
         options = dict(it.split() for it in command.split("--")[1:])
         client = Client if "client" in options else None
         system = System(spec_from({**options, "client": client, "workload": "register"}))
-        system.picked = Picked(runtime(), "")  # type: ignore[operator]
+        system.picked = Picked(runtime(), "")  # type: ignore[arg-type]
         yield system
 
 

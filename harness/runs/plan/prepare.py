@@ -18,6 +18,7 @@ from harness.core.run import RunRecord
 from harness.engine import PreparedRun
 from harness.engine.failovers import as_it_happened
 from harness.engine.scripts import Scripted
+from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import (
@@ -123,12 +124,13 @@ def with_nemeses(spec: RunSpec, system: System) -> RunSpec:
         )
         return not (by_name or system.refusal(name)) and can_plan(spec, (name,))
 
-    more = ["upgrade"] if spec.upgrade else []
+    named = tuple(it for it in spec.nemeses if it != "all")
+    chosen = {name: plugins.nemesis(name) for name, _ in map(variant_of, named)}
+    upgrades = any(isinstance(it, Upgrade) for it in chosen.values())
+    more = [Upgrade.name] if spec.upgrade and not upgrades else []
     if "all" in spec.nemeses:
         more += filter(is_in_all, plugins.found("nemeses"))
-    families = dict(map(variant_of, spec.nemeses))
-    added = (it for it in dict.fromkeys(more) if it not in families)
-    return replace(spec, nemeses=tuple(it for it in (*spec.nemeses, *added) if it != "all"))
+    return replace(spec, nemeses=(*named, *(it for it in dict.fromkeys(more) if it not in chosen)))
 
 
 def plan_of(record: RunRecord, *, yes: bool = False) -> Plan:

@@ -60,7 +60,7 @@ def make_schedule(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> tuple[FaultS
     rng = derive(spec.seed, "schedule")
     if len(shared) < 2 or spec.intensity == "brutal":
         shared = {}
-    steps = combined(rng, shared, plan, load_ns, len(spec.node_names)) if shared else ()
+    steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses) if shared else ()
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
     return thinned(rng, (*steps, *own), spec.intensity) if own else steps
 
