@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from harness.core import causes, findings
 from harness.core.units import MILLISECOND
 from tests.datadriven.chaos import Chaos
 from tests.datadriven.world import Breach
@@ -52,28 +51,25 @@ def test_correct_nodes_break_no_rule_in_many_runs(seed: int, tmp_path: Path) -> 
     check_correct_nodes(seed, tmp_path)
 
 
-@pytest.mark.parametrize(
-    ("bug", "seed", "cause", "word"),
-    [
-        ("early-ack", 0, causes.UNREPLICATED, "before it had committed"),
-        ("quorum-off-by-one", 1, findings.LEADER_WITHOUT_A_MAJORITY, "quorum is wrong"),
-        ("commit-earlier-term", 2, causes.LOGS_DIVERGE, "earlier term"),
-        ("vote-not-persisted", 0, findings.VOTE_CHANGED, "not saved"),
-        ("truncates-on-stale-append", 3, causes.LOGS_DIVERGE, "removed entries"),
-        ("truncates-on-stale-append", 4, causes.LOGS_DIVERGE, "removed entries"),
-        ("no-step-down", 2, findings.LEADER_WITHOUT_A_MAJORITY, "step down"),
-        ("vote-behind-log", 2, causes.LOGS_DIVERGE, "voted"),
-        ("vote-forgotten", 2, findings.VOTE_CHANGED, "running"),
-        ("two-changes-at-once", 1, causes.UNSAFE_CHANGE, "previous change"),
-        ("snapshot-drops-sessions", 0, findings.DIFFERENT_STATES_AT_ONE_INDEX, "0 sessions"),
-        ("snapshot-off-by-one", 2, findings.DIFFERENT_STATES_AT_ONE_INDEX, "its index"),
-    ],
-)
+BUGS = [
+    ("early-ack", 0, "commit-first"),
+    ("quorum-off-by-one", 1, "election-quorum"),
+    ("commit-earlier-term", 2, "commit-own-term"),
+    ("vote-not-persisted", 0, "save-vote"),
+    ("truncates-on-stale-append", 3, "keep-matched"),
+    ("truncates-on-stale-append", 4, "keep-matched"),
+    ("no-step-down", 2, "step-down"),
+    ("vote-behind-log", 2, "up-to-date"),
+    ("vote-forgotten", 2, "one-vote"),
+    ("two-changes-at-once", 1, "one-change"),
+    ("snapshot-drops-sessions", 0, "snapshot-state"),
+    ("snapshot-off-by-one", 2, "snapshot-state"),
+]
+
+
+@pytest.mark.parametrize(("bug", "seed", "rule"), BUGS)
 def test_the_first_broken_rule_is_that_of_the_bug(
-    bug: str, seed: int, cause: str, word: str, tmp_path: Path
+    bug: str, seed: int, rule: str, tmp_path: Path
 ) -> None:
-    """Several rules share the id of a cause, so ``word`` identifies the rule."""
-    members = bug == "two-changes-at-once"
-    found = diagnosed(tmp_path, traces(seed, bug, members=members))
-    assert found is not None
-    assert (found.id, word in found.words) == (cause, True), found.words
+    found = diagnosed(tmp_path, traces(seed, bug, members=bug == "two-changes-at-once"))
+    assert found is not None and found.rule.id == rule, found

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.checker.diagnosis.diagnose import diagnose
+from harness.checker.diagnosis.diagnose import first_breach
 from harness.checker.explain.causes import causes, root_cause
 from harness.core import causes as ids
 from harness.core.plan import RunSpec
@@ -43,6 +43,14 @@ def failed(
     return run_quietly(prepare(spec), folder)
 
 
+def broken(record: RunRecord) -> set[str]:
+    """The ids of the broken rule and of its hints."""
+    worst = gravest(record.results)
+    found = first_breach(record, worst[1] if worst else Anomaly("made up", ""))
+    assert found is not None
+    return {found.rule.id, *(it.id for it in found.hints)}
+
+
 def words(record: RunRecord) -> str:
     worst = gravest(record.results)
     assert worst is not None
@@ -50,17 +58,24 @@ def words(record: RunRecord) -> str:
 
 
 @pytest.mark.parametrize(
-    ("bug", "nemesis", "workload", "seed", "cause", "word"),
+    ("bug", "nemesis", "workload", "seed", "cause", "name"),
     [
-        ("local-read-leader", "partition:leader", "register", 1, ids.OLD_LEADER, "confirming"),
-        ("local-read-follower", "partition", "register", 1, ids.LAGGING_FOLLOWER, "without a read"),
+        ("local-read-leader", "partition:leader", "register", 1, ids.OLD_LEADER, "read-quorum"),
+        (
+            "local-read-follower",
+            "partition",
+            "register",
+            1,
+            ids.LAGGING_FOLLOWER,
+            "await-read-index",
+        ),
         (
             "read-before-applied",
             "reorder,slow",
             "append",
             6,
             ids.LAGGING_FOLLOWER,
-            "before it had applied",
+            "await-read-index",
         ),
         ("retry-applied-twice", "churn", "append", 1, ids.APPLIED_TWICE, "session"),
         (
@@ -69,16 +84,16 @@ def words(record: RunRecord) -> str:
             "append",
             1,
             ids.REFUSED_BUT_APPLIED,
-            "stepped down",
+            "stepped-down",
         ),
-        ("element-once", "kill", "append", 1, ids.WRONG_RESULT, "state machine"),
+        ("element-once", "kill", "append", 1, ids.WRONG_RESULT, "right-result"),
     ],
 )
 def test_the_cause_is_that_of_the_bug(
-    bug: str, nemesis: str, workload: str, seed: int, cause: str, word: str, tmp_path: Path
+    bug: str, nemesis: str, workload: str, seed: int, cause: str, name: str, tmp_path: Path
 ) -> None:
     record = failed(tmp_path, bug, nemesis, workload, seed)
-    assert (root_cause(record), word in words(record)) == (cause, True), words(record)
+    assert (root_cause(record), name in broken(record)) == (cause, True), words(record)
 
 
 @pytest.mark.parametrize(("workload", "seed"), [("append", 9), ("cas-register", 4)])
@@ -86,7 +101,7 @@ def test_a_false_refusal_is_not_blamed_on_the_follower(
     workload: str, seed: int, tmp_path: Path
 ) -> None:
     record = failed(tmp_path, "duplicate-refused", "shuffle", workload, seed, "sessions=no")
-    assert root_cause(record) == ids.APPLIED_TWICE and "A node refused" in words(record)
+    assert root_cause(record) == ids.APPLIED_TWICE and "duplicated" in broken(record)
 
 
 @pytest.mark.parametrize("seed", [2, 5])
@@ -107,12 +122,12 @@ def test_a_read_index_from_a_node_that_does_not_lead(
 
     monkeypatch.setattr(Raft, "step", always_answer)
     record = failed(tmp_path, "", "shuffle", "append", 3)
-    assert "was not the leader" in words(record)
+    assert "no-leader" in broken(record)
 
 
 def test_a_duplicated_forward(tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "duplicate", "append", 1, "sessions=no")
-    assert root_cause(record) == ids.APPLIED_TWICE and "network" in words(record)
+    assert root_cause(record) == ids.APPLIED_TWICE and "duplicated" in broken(record)
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -133,12 +148,12 @@ def test_a_removed_segment_that_was_still_needed(
 
     monkeypatch.setattr(Storage, "_add_segment", forget_the_entries)
     record = failed(tmp_path, "", "bounce", "append", 1, "limits=tiny", "snapshot-entries=5")
-    assert "no snapshot covers" in words(record)
+    assert "destroyed" in broken(record)
 
 
 def test_the_place_of_a_torn_tail(tmp_path: Path) -> None:
     record = failed(tmp_path, "torn-tail-refused", "crash:power", "append", 1)
-    assert "takes the torn tail" in words(record)
+    assert "torn" in broken(record)
 
 
 def test_two_writes_with_one_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -150,7 +165,7 @@ def test_two_writes_with_one_result(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
     monkeypatch.setattr(Node, "_acknowledge", answer_equal_writes)
     record = failed(tmp_path, "", "shuffle", "unique-ids", 1, "sessions=no")
-    assert root_cause(record) == ids.WRONG_ANSWER and "taken for one request" in words(record)
+    assert root_cause(record) == ids.WRONG_ANSWER and "own-result" in broken(record)
 
 
 def test_the_first_wrong_result_in_the_order_of_the_log(
@@ -166,7 +181,7 @@ def test_the_first_wrong_result_in_the_order_of_the_log(
 
     monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)
     record = failed(tmp_path, "", "rivals", "lock", 2)
-    assert root_cause(record) == ids.WRONG_RESULT and "a “release” got a wrong" in words(record)
+    assert root_cause(record) == ids.WRONG_RESULT and "answered “release" in words(record)
 
 
 def test_a_repetition_with_another_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -178,20 +193,20 @@ def test_a_repetition_with_another_result(tmp_path: Path, monkeypatch: pytest.Mo
 
     monkeypatch.setattr(StateMachine, "apply", forget_the_error)
     record = failed(tmp_path, "", "shuffle", "cas-register", 1)
-    assert "A repeated request did not get" in words(record)
+    assert "repeated" in broken(record)
 
 
 def test_a_commit_that_ignores_a_changed_key(tmp_path: Path) -> None:
-    assert "did not notice" in words(failed(tmp_path, "commit-unchecked", "kill", "rw-register", 1))
-    assert "only read this key" in words(
-        failed(tmp_path, "reads-unchecked", "clock", "list-append", 2)
+    assert "check-conflicts" in broken(
+        failed(tmp_path, "commit-unchecked", "kill", "rw-register", 1)
     )
+    assert "only-read" in broken(failed(tmp_path, "reads-unchecked", "clock", "list-append", 2))
 
 
 def test_a_learner_that_is_never_promoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state, "CAUGHT_UP", -1)
     record = failed(tmp_path, "", "membership:learner", "register", 1)
-    assert "refuses a change of the members" in words(record)
+    assert "serve-changes" in broken(record)
 
 
 def test_a_follower_that_drops_read_indexes(
@@ -205,7 +220,7 @@ def test_a_follower_that_drops_read_indexes(
 
     monkeypatch.setattr(Raft, "step", ignore_later_answers)
     record = failed(tmp_path, "", "kill:leader", "register", 1)
-    assert "does not serve reads although" in words(record)
+    assert "relay" in broken(record)
 
 
 def test_a_snapshot_that_is_removed_before_the_next_one_exists(tmp_path, monkeypatch):
@@ -218,7 +233,7 @@ def test_a_snapshot_that_is_removed_before_the_next_one_exists(tmp_path, monkeyp
 
     monkeypatch.setattr(Storage, "_save_snapshot", remove_first)
     record = failed(tmp_path, "", "crash:kill", "set", 2, "limits=tiny", "snapshot-entries=5")
-    assert "removes files before the snapshot that replaces them" in words(record)
+    assert "destroyed" in broken(record)
 
 
 def test_a_snapshot_that_is_skipped_although_the_log_conflicts(tmp_path, monkeypatch):
@@ -230,7 +245,7 @@ def test_a_snapshot_that_is_skipped_although_the_log_conflicts(tmp_path, monkeyp
 
     monkeypatch.setattr(Raft, "_on_install_snapshot", ignore_the_term)
     record = failed(tmp_path, "", "comeback,laggard", "set", 1, "snapshot-entries=5")
-    assert "instead of installing a snapshot" in words(record)
+    assert "commit-matched" in broken(record) and "snapshot from" in words(record)
 
 
 def test_an_overlapping_append_that_is_taken_for_a_repetition(tmp_path, monkeypatch):
@@ -245,5 +260,4 @@ def test_an_overlapping_append_that_is_taken_for_a_repetition(tmp_path, monkeypa
 
     monkeypatch.setattr(Raft, "_on_append", confirm_all)
     record = failed(tmp_path, "", "deposed,shuffle", "set", 1, "batch-entries=64")
-    found = diagnose(record, Anomaly("made up", ""))
-    assert found is not None and "began below its commit index" in found.words
+    assert "confirm-saved" in broken(record)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import interleavings
-from harness.checker.diagnosis.diagnose import diagnose
+from harness.checker.diagnosis.diagnose import first_breach
 from harness.core.cluster import LinkBehaviour
 from harness.core.plan import RunSpec
 from harness.core.protocols import LogStatus
@@ -110,8 +110,8 @@ def test_a_leader_without_an_entry_of_its_term_shows_only_without_writes(
     assert not found_by(run(replace(spec, nemeses=("partition:leader",)), tmp_path))
     record = run(spec, tmp_path)
     (result,) = (it for it in record.results if it.checker == "availability")
-    found = diagnose(record, result.anomalies[0])
-    assert found is not None and "no entry of its own term" in found.words
+    found = first_breach(record, result.anomalies[0])
+    assert found is not None and found.rule.id == "first-entry"
 
 
 def ignore_old_pre_votes(monkeypatch):
@@ -149,9 +149,9 @@ def confirm_rounds_of_old_terms(monkeypatch):
 @pytest.mark.parametrize(
     ("plant", "nemesis", "cause"),
     [
-        (ignore_old_pre_votes, "stalemate", "do not tell a candidate of their newer term"),
-        (forget_the_ends_of_segments, "backlog", "no snapshot covers all its entries"),
-        (confirm_rounds_of_old_terms, "deposed", "heartbeat"),
+        (ignore_old_pre_votes, "stalemate", "newer-term"),
+        (forget_the_ends_of_segments, "backlog", "destroyed"),
+        (confirm_rounds_of_old_terms, "deposed", "unconfirmed"),
     ],
 )
 def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, monkeypatch):
@@ -162,8 +162,8 @@ def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, m
     assert all(fault.proven for fault in correct.faults)
     plant(monkeypatch)
     record = run(spec, tmp_path)
-    found = [diagnose(record, it.anomalies[0]) for it in record.results if it.anomalies]
-    assert any(it and cause in it.words for it in found), found
+    found = [first_breach(record, it.anomalies[0]) for it in record.results if it.anomalies]
+    assert any(hint.id == cause for it in found if it for hint in it.hints), found
 
 
 def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
@@ -183,7 +183,7 @@ def test_the_faults_take_turns_and_are_undone(tmp_path: Path) -> None:
     record = run(replace(SPEC, nemeses=NEW, intensity="brutal", time_limit_s=6), tmp_path)
     assert record.ending.exit_code is ExitCode.VALID
     assert all(fault.healed.holds for fault in record.faults)
-    assert diagnose(record, Anomaly("made up", "")) is None
+    assert first_breach(record, Anomaly("made up", "")) is None
 
 
 def test_two_nemeses_never_change_the_members_at_once(tmp_path: Path) -> None:

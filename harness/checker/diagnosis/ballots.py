@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules
+from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.rule import Hint, Rules, Strength, names
 from harness.core.run import RunRecord
+from harness.traces.shapes import Fields
 
 MOST_TRAITS = 2
 """With more traits that no granted request had, the run has too few votes for a comparison."""
@@ -71,24 +72,20 @@ class Ballots(Rules):
 
     def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
         """Notes the traits that do not prevent a vote."""
-        traits = self._traits.get((node.name, line["to"][0], line["pre"]), ())
+        traits = self._traits.get((node.name, names(line["to"]), line["pre"]), ())
         self._granted[line["pre"]].update(traits)
         self._grants[line["pre"]] += 1
 
-    def reason(self, voters: set[str], candidate: str, *, pre: bool) -> str:
-        """A sentence about the traits that all these refusals have, and no granted request."""
+    def reason(self, voters: set[str], candidate: str, *, pre: bool) -> list[Hint]:
+        """The traits that all these refusals have, and no granted request."""
         refused = [self._traits.get((it, candidate, pre), {}) for it in sorted(voters)]
         found = {
             trait: words
             for trait, words in (refused[0] if refused else {}).items()
             if trait not in self._granted[pre] and all(trait in it for it in refused)
         }
-        usual = [*found.values()] if self._grants[pre] >= LEAST_GRANTS else []
-        shared = [found[it] for it in RARE if it in found] or usual
-        if not 0 < len(shared) <= MOST_TRAITS:
-            return ""
-        vote = "pre-vote" if pre else "vote"
-        return (
-            f" The likely reason is that {', or that '.join(shared)}. No node had granted a "
-            f"{vote} in such a case."
-        )
+        usual = [*found] if self._grants[pre] >= LEAST_GRANTS else []
+        shared = [it for it in RARE if it in found] or usual
+        lead = "A likely reason, which was true of no granted request, is that"
+        hints = [Hint(it, Strength.USUAL, f"{lead} {found[it]}.") for it in shared]
+        return hints if len(hints) <= MOST_TRAITS else []

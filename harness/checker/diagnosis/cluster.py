@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 from bisect import insort
+from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from harness.checker.diagnosis.files import REPLACED, RESET, VOTED, Files
-from harness.traces.node import DurableLog, NodeView, log_at_boot
+from harness.checker.diagnosis.files import Files
+from harness.traces.node import DurableLog, NodeView
+from harness.traces.reader import TraceLine
 from harness.traces.replay import Replay
 from harness.traces.shapes import Fields
 
-__all__ = ["Cluster", "Commit", "Config", "Fields", "Leader", "Node", "log_at_boot"]
+Step: TypeAlias = tuple[int, Fields]
+"""The time of a line in run nanoseconds, and the line."""
+
+LAST_LINES = 4
+"""The number of lines of a trace that a cause shows."""
+STORAGE = frozenset({"boot", "vote", "durable", "snapshot", "file"})
+DETAILS = frozenset({"file", "parts"})
 
 Config: TypeAlias = tuple[int, tuple[str, ...]]
 """The index of a configuration's entry, and its voters."""
@@ -25,39 +33,41 @@ class Node(NodeView):
     Attributes:
         stepped_down: it has just stopped leading, so its next commit may still be a leader's.
         files: what it did with its files.
-        installed: the index of the last snapshot that it has got from a leader since its start.
+        recent: its last lines up to the one that is being read, without :data:`DETAILS`.
+        stored: its last lines about its disk.
     """
 
     stepped_down: bool = False
-    installed: int = 0
     files: Files = field(default_factory=Files)
+    recent: deque[Step] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+    stored: deque[Step] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+
+    def lines(self) -> tuple[Step, ...]:
+        """Its last lines. At a start, only those about its disk matter."""
+        return tuple(self.stored if self.recent[-1][1]["e"] == "boot" else self.recent)
+
+    def summary(self) -> str:
+        """A sentence about its state."""
+        voters = f", voters {' '.join(self.configs[-1][1])}" if self.configs else ""
+        return (
+            f"{self.name} was a {self.role} in term {self.term} (snapshot {self.log.snapshot}, "
+            f"commit {self.commit}, last entry {self.log.last} of term {self.end[0]}{voters})."
+        )
 
 
 @dataclass(slots=True)
 class Leader:
-    """The leader of a term. ``log`` and ``commit`` are those that it had at its election.
+    """The leader of a term. ``log`` is the one that it had at its election.
 
     Attributes:
-        transfers: the nodes to which it has begun to transfer its leadership.
-        snapshots: the nodes to which it has sent a snapshot.
-        voters: all nodes that have been its voters.
+        transfer: the last node to which it has begun to transfer its leadership.
     """
 
     node: str
     term: int
     t: int
     log: DurableLog
-    commit: int
-    transfers: list[str] = field(default_factory=list)
-    snapshots: set[str] = field(default_factory=set)
-    voters: set[str] = field(default_factory=set)
-
-    def transferred(self) -> str:
-        """A sentence about a transfer that has failed. Empty if there was none."""
-        if not self.transfers:
-            return ""
-        to = self.transfers[-1]
-        return f" Earlier in this term, {self.node} had begun a transfer to {to}, which failed."
+    transfer: str | None = None
 
     def term_at(self, index: int) -> int | None:
         """The term of its entry at ``index``, once it has one. None if that is in a snapshot."""
@@ -95,6 +105,17 @@ class Cluster(Replay[Node]):
     configs: dict[tuple[int, int], tuple[tuple[str, ...], int]] = field(default_factory=dict)
     committed_configs: list[Config] = field(default_factory=list)
 
+    def line(self, line: TraceLine) -> None:
+        """Remembers a line, and processes it."""
+        self.has_messages |= line.e == "message"
+        if node := self.nodes.get(line.node):
+            step = line.t - self.origin_ns, line.fields
+            if line.e in STORAGE:
+                node.stored.append(step)
+            if line.e not in DETAILS:
+                node.recent.append(step)
+        super().line(line)
+
     def committed_term(self, index: int) -> int | None:
         """The term of the committed entry at ``index``, if it is known."""
         return self.commits[index].term if index in self.commits else None
@@ -117,19 +138,17 @@ class Cluster(Replay[Node]):
 
     def after_boot(self, _t: int, node: Node, _line: Fields) -> None:
         """Notes what a server has found on its disk."""
-        node.stepped_down, node.installed = False, 0
+        node.stepped_down = False
         node.files.started(node.log.snapshot, node.log.last)
         self._note_entries(node, node.log.base + 1)
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``role`` line."""
         node.stepped_down |= node.role == "leader"
-        node.files.recovered()
         if line["role"] == "leader" and (term := line["term"]) not in self.leaders:
             log = node.log
             copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
-            self.leaders[term] = Leader(node.name, term, t, copy, node.commit)
-            self.leaders[term].voters.update(self.voters(node))
+            self.leaders[term] = Leader(node.name, term, t, copy)
 
     def leadership(self, node: Node) -> Leader | None:
         """The current leadership of a node. None if it does not lead."""
@@ -140,16 +159,11 @@ class Cluster(Replay[Node]):
         """Notes an ``operator`` line."""
         leader = self.leadership(node)
         if leader and (line["request"], line["result"]) == ("transfer", "ok"):
-            leader.transfers.append(line["about"])
-
-    def sent_snapshot(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes a piece of a snapshot."""
-        if leader := self.leadership(node):
-            leader.snapshots.update(line["to"])
+            leader.transfer = line["about"]
 
     def on_vote(self, t: int, node: Node, _line: Fields) -> None:
         """Notes a ``vote`` line."""
-        node.files.saved(t, VOTED)
+        node.files.vote = node.files.saved(t, "its term and vote")
 
     def on_file(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``file`` line."""
@@ -159,11 +173,9 @@ class Cluster(Replay[Node]):
         """Notes what a save does to the files."""
         first, runs = line["from"], line["log"]
         last = runs[-1][1] if runs else min(first - 1, node.log.last)
-        if not runs and first == node.log.snapshot + 1:
-            node.installed = node.log.snapshot
-        did = REPLACED if first <= node.log.last else "appended"
         entries = f"entry {first}" if first == last else f"the entries {first} to {last}"
-        node.files.saved(t, f"{did} {entries}" if runs else f"{RESET} {first - 1}")
+        entries += " in the place of others" * (first <= node.log.last)
+        node.files.saved(t, entries if runs else f"a reset of its log to entry {first - 1}")
         node.files.replace_entries(first, last)
 
     def after_durable(self, t: int, node: Node, line: Fields) -> None:
@@ -190,8 +202,6 @@ class Cluster(Replay[Node]):
 
     def after_config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``config`` line."""
-        if leader := self.leadership(node):
-            leader.voters.update(line["voters"])
         if node.role == "leader" and line["index"] > node.log.last:
             self._note_config(t, node.configs[-1], node.term)
 

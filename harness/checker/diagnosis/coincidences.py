@@ -8,12 +8,22 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from math import inf
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import AGREEMENT, STEP_NS, Rules
+from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.rule import (
+    AGREEMENT,
+    STEP_NS,
+    Breach,
+    Hint,
+    Rules,
+    Strength,
+    typical,
+)
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.traces.shapes import Fields
 
 CHANCE = 0.02
 """An event is named only if the chance of a coincidence is below this."""
@@ -24,13 +34,20 @@ MOST_EVENTS = 2
 MOST_MOMENTS = 8
 """Later breaches are ignored, because they may be consequences of the first ones."""
 
-RESTARTED, INSTALLED = "restarted", "got a snapshot from a leader"
-TRUNCATED, TRANSFERRING = "replaced the end of its log", "begun to transfer its leadership"
-LASTING = (INSTALLED, TRUNCATED)
-"""Events that can leave a wrong state until the next restart."""
+EVENTS = {
+    "boot": "restarted",
+    "role": "become the leader",
+    "stepped-down": "stepped down as the leader",
+    "config": "changed its voters",
+    "snapshot": "taken a snapshot",
+    "installed": "got a snapshot from a leader",
+    "truncated": "replaced the end of its log",
+    "transfer": "begun to transfer its leadership",
+}
+"""The id of a rare event → what the node has done."""
 
-TRANSFER_NS = SECOND // 3
-"""A transfer of the leadership usually ends within this time."""
+LASTING = ("installed", "truncated")
+"""Events that can leave a wrong state until the next restart."""
 
 WINDOWS = {"Just before": STEP_NS, "Shortly before": SECOND // 3, "Since its start": inf}
 
@@ -44,7 +61,7 @@ class Coincidences(Rules):
     def __init__(self, cluster: Cluster, record: RunRecord) -> None:
         super().__init__(cluster, record)
         self._times: defaultdict[str, dict[str, list[int]]] = defaultdict(dict)
-        """Node → an event, as a clause → its times."""
+        """Node → the id of an event → its times."""
         self._samples: list[Moment] = []
         self._leading: defaultdict[str, list[int]] = defaultdict(list)
         """Node → when it began to lead and when it stopped, in turns."""
@@ -56,39 +73,39 @@ class Coincidences(Rules):
     def on_boot(self, t: int, node: Node, _line: Fields) -> None:
         """Notes a restart."""
         if node.booted:
-            self._note(t, node, RESTARTED)
+            self._note(t, node, "boot")
         self._leading[node.name] += [t] * (node.role == "leader")
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Notes the begin or the end of a leadership."""
         if (leads := line["role"] == "leader") != (node.role == "leader"):
-            self._note(t, node, "become the leader" if leads else "stepped down as the leader")
+            self._note(t, node, "role" if leads else "stepped-down")
             self._leading[node.name].append(t)
 
     def on_config(self, t: int, node: Node, line: Fields) -> None:
         """Notes a change of the voters."""
         if {*line["voters"]} != {*self.cluster.voters(node)}:
-            self._note(t, node, "changed its voters")
+            self._note(t, node, "config")
 
     def on_snapshot(self, t: int, node: Node, line: Fields) -> None:
         """Notes a snapshot that a node has taken itself."""
         if node.log.term(line["index"]) == line["term"]:
-            self._note(t, node, "taken a snapshot")
+            self._note(t, node, "snapshot")
 
     def on_apply(self, t: int, node: Node, line: Fields) -> None:
         """Notes a snapshot of a leader."""
         if line["index"] > node.commit:
-            self._note(t, node, INSTALLED)
+            self._note(t, node, "installed")
 
     def on_durable(self, t: int, node: Node, line: Fields) -> None:
         """Notes a conflict. The node had removed the entries from its memory a moment earlier."""
         if line["log"] and line["from"] <= node.log.last:
-            self._note(t - STEP_NS // 2, node, TRUNCATED)
+            self._note(t - STEP_NS // 2, node, "truncated")
 
     def on_operator(self, t: int, node: Node, line: Fields) -> None:
         """Notes a transfer."""
         if (line["request"], line["result"]) == ("transfer", "ok"):
-            self._note(t, node, TRANSFERRING)
+            self._note(t, node, "transfer")
 
     def on_message(self, t: int, node: Node, _line: Fields) -> None:
         """Takes a sample."""
@@ -99,14 +116,22 @@ class Coincidences(Rules):
     def during(self, node: str, since: int, until: int) -> list[str]:
         """The events of a node in a period, as clauses."""
         return [
-            did
+            EVENTS[did]
             for did, times in self._times[node].items()
             if bisect_left(times, since) < bisect_right(times, until)
         ]
 
-    def shared(self, moments: Sequence[Moment]) -> list[str]:
-        """Sentences about the rare events that best fit these moments. May be empty."""
-        moments = moments[:MOST_MOMENTS]
+    def explain(self, breaches: Sequence[Breach]) -> Breach:
+        """The typical breach of a rule, with hints at the rare events before its breaches."""
+        first = typical(breaches)
+        moments = [*dict.fromkeys((it.node, it.t) for it in (first, *breaches) if it.node)]
+        # The breach may be such an event itself, or already have a hint about it.
+        known = {it.id for it in first.hints} | {line["e"] for _, line in first.lines[-1:]}
+        events = [it for it in self._shared(moments[:MOST_MOMENTS]) if it.id not in known]
+        return replace(first, hints=(*first.hints, *events))
+
+    def _shared(self, moments: Sequence[Moment]) -> list[Hint]:
+        """The rare events that best fit these moments."""
         roles = {self._leads(it) for it in moments}
         samples = [it for it in self._samples if self._leads(it) in roles]
         if len(samples) < LEAST_SAMPLES:
@@ -129,8 +154,8 @@ class Coincidences(Rules):
         for chance, when, did, count in sorted(found):
             if chance < CHANCE:
                 cases = f", as in {count - 1} more case{'s' * (count > 2)}" * (count > 1)
-                best.setdefault(did, f"{when}, {moments[0][0]} had {did}{cases}.")
-        return [*best.values()][:MOST_EVENTS]
+                best.setdefault(did, f"{when}, {moments[0][0]} had {EVENTS[did]}{cases}.")
+        return [Hint(did, Strength.USUAL, text) for did, text in best.items()][:MOST_EVENTS]
 
     def _leads(self, moment: Moment) -> bool:
         return bisect_right(self._leading[moment[0]], moment[1]) % 2 == 1
@@ -138,7 +163,7 @@ class Coincidences(Rules):
     def _before(self, moment: Moment, did: str, window: float) -> int | None:
         """The time of the last such event within a window before a moment, unless it restarted."""
         node, t = moment
-        last, started = (self._last(node, it, t) for it in (did, RESTARTED))
+        last, started = (self._last(node, it, t) for it in (did, "boot"))
         is_recent = last is not None and t - last <= window and (started or -inf) <= last
         return last if is_recent else None
 

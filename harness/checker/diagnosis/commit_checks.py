@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from harness.checker.diagnosis.rule import MOST, Breach
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import MOST, Breach, hint
 from harness.checker.explain.circumstances import end_of
 from harness.checker.transactions.steps import WRITES, steps_of
-from harness.core import causes
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.transactions import TXN
@@ -46,15 +46,7 @@ def _outdated(transaction: Operation, changes: dict[Value, list[Change]]) -> Ite
         # Any other value may be that of a transaction without an answer.
         is_old = seen is None or any(seen == it for it, _ in earlier)
         if last not in seen if isinstance(seen, tuple) else is_old and seen != last:
-            hints = {} if own else {"read": "The transaction had only read this key."}
-            if isinstance(seen, tuple) and seen:
-                hints["list"] = "What it had read is the beginning of the longer list."
-            yield Breach(
-                causes.WRONG_RESULT,
-                end_of(transaction),
-                "The log was replicated correctly, but the check at the commit of a transaction "
-                "did not notice that a key had changed since the transaction read it.",
-                f"a transaction was committed as entry {transaction.position}. Its read of key "
-                f"{show(key)} lacks {show(last)}, which entry {index} had written.",
-                hints,
-            )
+            did = f"a transaction was committed as entry {transaction.position}. Its read of key "
+            did += f"{show(key)} lacks {show(last)}, which entry {index} had written."
+            hints = hint("only-read", not own, "The transaction had only read this key.")
+            yield Breach(Rule.CHECK_CONFLICTS, end_of(transaction), None, did, hints)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
@@ -11,9 +10,9 @@ from harness.checker.diagnosis.ballots import Ballots
 from harness.checker.diagnosis.cluster import Cluster, Node
 from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.commit_checks import unchecked_commits
-from harness.checker.diagnosis.commits import FEW_COPIES, Commits
+from harness.checker.diagnosis.commits import Commits
 from harness.checker.diagnosis.disks import Disks
-from harness.checker.diagnosis.elections import FEW_VOTES, Elections
+from harness.checker.diagnosis.elections import Elections
 from harness.checker.diagnosis.exits import Exits
 from harness.checker.diagnosis.followers import Followers
 from harness.checker.diagnosis.leaders import Leaders
@@ -21,18 +20,18 @@ from harness.checker.diagnosis.members import Members
 from harness.checker.diagnosis.outcomes import Outcomes
 from harness.checker.diagnosis.period import Period
 from harness.checker.diagnosis.pre_votes import PreVotes
+from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.reads import Reads
 from harness.checker.diagnosis.requests import Requests
-from harness.checker.diagnosis.rule import STEP_NS, Breach, Rules, words
-from harness.checker.diagnosis.stalls import stall
+from harness.checker.diagnosis.rule import STEP_NS, Breach, Hint, Rules, Strength, typical
+from harness.checker.diagnosis.stalls import stalls
 from harness.checker.diagnosis.states import States
 from harness.checker.diagnosis.wire import Wire
 from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
 from harness.checker.explain.doubts import first_crash
-from harness.core import causes, findings
+from harness.core import findings
 from harness.core.causes import Cause
 from harness.core.gc_control import gc_disabled
-from harness.core.operations import READS
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
@@ -50,6 +49,12 @@ STALL_NS = 5 * SECOND
 
 
 def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """The cause of an anomaly according to the traces. None if they show none."""
+    breach = first_breach(record, anomaly)
+    return breach.cause() if breach else None
+
+
+def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     """Finds the first step that broke a rule before an anomaly. None if the traces show none."""
     if record.plan is None or not record.traces:
         return None
@@ -75,38 +80,30 @@ def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     # The second entry of a write that took effect twice can come after the wrong result.
     end = _last_answer(record, anomaly, until) if isinstance(special, Reads) else until
     complete = replay(record, cluster, [*rules, special], end)
-    found = {name: it for group in (*rules, special) for name, it in group.found.items()}
-    first = min(found.values(), key=lambda it: it[0].t, default=None)
+    found = [it for group in (*rules, special) for it in group.found.values()]
+    first = min(found, key=lambda it: it[0].t, default=None)
     # A breach after the first violation in the traces may be a consequence of this violation.
     violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
     if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
-        return _diagnosis(_of_breaches(first, found), events)
+        return events.explain(_with_quorum(first, found))
     if not complete or violated <= until:
         return None
+    named = [it for it in cluster.nodes if it in anomaly.nodes]
     match special:
-        case Exits() if node := cluster.nodes.get(anomaly.sentence.partition(" ")[0]):
+        case Exits() if named:
             crashed = anomaly.kind == findings.SERVER_CRASHED
-            quoted = " ".join(anomaly.steps)
-            text = special.death(node, quoted) if crashed else special.start(node, quoted)
-            cause = causes.EXITS if special.is_starting(node) else anomaly.kind
-            return Cause(cause, node.name, until, (text,)) if text else None
+            return special.explain(nodes[named[0]], " ".join(anomaly.steps), crashed=crashed)
         case Period():
-            named = re.findall(r"[\w.-]*\w", anomaly.sentence)
-            waiting = (
-                []
-                if anomaly.kind == findings.NO_SERVICE
-                else [it for it in cluster.nodes if it in named]
-            )
-            breach = stall(special, ballots, requests, waiting, reads="reads" in named)
+            waiting = [] if anomaly.kind == findings.NO_SERVICE else named
+            reads = anomaly.unserved == "read"
+            return next(stalls(special, ballots, requests, waiting, reads=reads), None)
         case Reads() if anomaly.operations and not anomaly.transactions:
             if old := _old_reads(special, anomaly, until):
-                return _diagnosis(old, events)
-            breach = Outcomes(requests, states, anomaly, until).explain()
+                return events.explain(old)
+            return Outcomes(requests, states, anomaly, until).explain()
         case Reads() if unchecked := unchecked_commits(record, until):
-            return _diagnosis(unchecked, events)
-        case _:
-            return None
-    return _diagnosis([breach], events) if breach else None
+            return typical(unchecked)
+    return None
 
 
 def _last_answer(record: RunRecord, anomaly: Anomaly, until: int) -> int:
@@ -119,42 +116,26 @@ def _violations(record: RunRecord) -> list[Anomaly]:
     return [it for it in in_traces(record) if it.kind != findings.NO_PRE_VOTE]
 
 
-def _of_breaches(
-    first: Sequence[Breach], found: Mapping[str, Sequence[Breach]]
-) -> Sequence[Breach]:
-    """The breaches of the rule that was broken first. Elections and commits use the same quorum."""
-    quorums = {FEW_VOTES, FEW_COPIES}
-    if first[0].mechanism not in quorums or not quorums <= found.keys():
+def _with_quorum(first: list[Breach], found: Sequence[list[Breach]]) -> list[Breach]:
+    """Elections and commits use the same quorum. If both lack one, a hint must fit both."""
+    both = [it for it in found if it[0].rule in (Rule.ELECTION_QUORUM, Rule.COMMIT_QUORUM)]
+    if len(both) < 2 or first not in both:
         return first
-    both = sorted((*found[FEW_VOTES], *found[FEW_COPIES]), key=lambda it: it.t)
-    shared = set.intersection(
-        *({name for it in found[one] for name in it.hints} for one in quorums)
-    )
-    mechanism = (
-        "The quorum is wrong: both elections and commits succeed without a majority of the voters."
-    )
-    return [
-        replace(
-            it, mechanism=mechanism, hints={key: it.hints[key] for key in it.hints if key in shared}
-        )
-        for it in both
-    ]
+    shared = set.intersection(*({it.id for one in some for it in one.hints} for some in both))
+    text = "Both elections and commits succeed without a majority, so the quorum is wrong."
+    wrong = Hint("quorum", Strength.SURE, text)
+    return [replace(it, hints=(wrong, *(h for h in it.hints if h.id in shared))) for it in first]
 
 
 def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
     """The reads that skipped the same step as a read of the anomaly. May be empty."""
-    named = [it for it in named_by(reads.record, anomaly) if it.call.f in READS]
+    named = [it for it in named_by(reads.record, anomaly) if it.call.function.reads]
     if anomaly.kind == findings.ANSWERED_ALONE and named:
         reads.explain_alone(named[-1])
     elif named:
         reads.explain(until)
     ends = {it.end for it in named}
     return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
-
-
-def _diagnosis(breaches: Sequence[Breach], events: Coincidences) -> Cause:
-    first = breaches[0]
-    return Cause(first.cause, first.node or None, first.t, (words(breaches, events.shared),))
 
 
 def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:
@@ -179,14 +160,9 @@ def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns
                     most = count + FURTHER_LINES if is_found else most
                 if count >= most or (t > end_ns and not is_found):
                     break
-                for group in rules if error else ():
-                    group.settle(t)
-                cluster.has_messages |= line.e == "message"
                 cluster.line(line)
     except (TraceDamage, OSError):
         return False  # The trace is damaged. What was found before the damage still counts.
-    for group in rules if count < most else ():
-        group.settle(end_ns)
     if count < most:
         cluster.settle(end_ns)
     return count < most

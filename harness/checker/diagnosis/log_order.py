@@ -11,22 +11,19 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from harness.checker.diagnosis.cluster import Cluster
-from harness.checker.diagnosis.rule import Breach
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import Breach, hint
 from harness.checker.explain.circumstances import end_of
 from harness.checker.models.registry import MODELS, parse_model
 from harness.checker.search.limits import Budget
 from harness.checker.search.objects import Judged, judge
-from harness.core import causes
 from harness.core.errors import UsageError
-from harness.core.operations import READS, Operation, Outcome
+from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 
 SEARCH_S = 2.0
 QUOTED = 60
-WRONG_STATE = (
-    "The log was replicated correctly, but the state machine or a cache gave a wrong result."
-)
 
 
 class LogOrder:
@@ -58,26 +55,20 @@ class LogOrder:
         """The cause for a wrong result. ``copy`` is a later entry with the same request."""
         index, commits = wrong.position or 0, self._cluster.commits
         error = f" ({wrong.error})" if wrong.error else ""
-        did = f"{wrong.node} answered “{wrong.words()[:QUOTED]}”{error}"
-        mechanism = f"The log was replicated correctly, but a “{wrong.call.f}” got a wrong result."
-        evidence = f"{did}. As entry {index}, it cannot have this result.{self._last_change(wrong)}"
-        if wrong.call.f in READS:
-            mechanism = WRONG_STATE
-            evidence = f"{did} from its state after entry {index}.{self._last_change(wrong)}"
-        elif copy is not None and commits[copy].t <= end_of(wrong):
-            mechanism = "A repeated request did not get the result of its first entry."
-            evidence += f" The client had sent it again, as entry {copy}."
-        elif index in commits and (leader := commits[index].leader.node) != wrong.node:
-            evidence += f" Either the state machine is wrong, or the way back from {leader}."
-        else:
-            evidence += " This node was the leader, so the result is that of its state machine."
-        return Breach(causes.WRONG_RESULT, end_of(wrong), mechanism, evidence)
+        did = f"{wrong.node} answered “{wrong.words()[:QUOTED]}”{error} at entry {index}."
+        did += (
+            f"{self._last_change(wrong)} The log was replicated correctly, so the state machine, "
+        )
+        did += "a cache or the way of the answer is wrong."
+        is_repeated = copy is not None and commits[copy].t <= end_of(wrong)
+        hints = hint("repeated", is_repeated, f"The client had sent it again, as entry {copy}.")
+        return Breach(Rule.RIGHT_RESULT, end_of(wrong), None, did, hints)
 
     def _last_change(self, wrong: Operation) -> str:
         changes = (
             it
             for it in self._operations.values()
-            if it.outcome is Outcome.OK and it.call.f not in READS and it is not wrong
+            if it.outcome is Outcome.OK and it.call.function.changes and it is not wrong
         )
         earlier = [it for it in changes if (it.position or 0) <= (wrong.position or 0)]
         if not earlier:
@@ -91,7 +82,7 @@ class LogOrder:
             it.outcome is Outcome.OK and it.position is None for it in known
         ):
             return None
-        unknown = [it for it in known if it.outcome is Outcome.INFO and it.call.f not in READS]
+        unknown = [it for it in known if it.outcome is Outcome.INFO and it.call.function.changes]
         first = max(self._operations, default=0) + 1
         operations = [
             *(_at_its_entry(it) for it in known if it.position is not None),
@@ -113,5 +104,5 @@ class LogOrder:
 
 def _at_its_entry(operation: Operation) -> Operation:
     """A read comes after the entry whose index it has."""
-    start = 4 * (operation.position or 0) + 2 * (operation.call.f in READS)
+    start = 4 * (operation.position or 0) + 2 * (operation.call.function.reads)
     return replace(operation, start=start, end=start + 1)

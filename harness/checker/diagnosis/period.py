@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
+from collections.abc import Sequence
 from functools import cached_property
 from typing import NamedTuple
 
 from harness.checker.checks.healthy_majority import Window, windows
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.files import TOGETHER_NS
-from harness.checker.diagnosis.rule import Rules, names
+from harness.checker.diagnosis.cluster import Cluster, Node, Step
+from harness.checker.diagnosis.leaders import failed_transfer
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import Breach, Hint, Rules
+from harness.core.faults import Effect
 from harness.core.run import RunRecord
+from harness.traces.shapes import Fields
 
 SEVERAL = 3
 """A step must have failed this often, because a fault can explain single failures."""
 
-WITH_ENTRIES = "entries"
-"""Stands for the kind of appends that are no mere heartbeats."""
-
 ANSWERS = ("append-ok", "append-no", "snapshot-ok")
 """The kinds of messages with which a follower answers its leader."""
+
+APPENDS, VOTES = ("append", "snapshot", *ANSWERS), ("vote", "vote-ok", "vote-no")
+WRITES, READS = ("forward", "forward-ok", "answer"), ("read", "read-ok")
 
 
 class Indexes(NamedTuple):
@@ -35,10 +39,7 @@ class Period(Rules):
 
     Attributes:
         before: node → its indexes when the period began. Empty if there was no later message.
-        heard: node → when it last got an append.
-        saves: node → the time of its last save, and what it saved.
         gave_up: the terms whose leader stepped down although it knew no newer term.
-        unanswered: (leader, follower) → the number of messages since the follower's last answer.
         results: node → its answers to operators.
     """
 
@@ -46,22 +47,18 @@ class Period(Rules):
         super().__init__(cluster, record)
         self.since_ns = since_ns
         self.before: dict[str, Indexes] = {}
-        self.heard: dict[str, int] = {}
-        self.saves: dict[str, tuple[int, str]] = {}
         self.gave_up: set[int] = set()
-        self.unanswered: Counter[tuple[str, str]] = Counter()
         self.results: defaultdict[str, list[Fields]] = defaultdict(list)
         self._lines: defaultdict[tuple[str, str, str], list[Fields]] = defaultdict(list)
         """(node, ``to`` or ``from``, kind) → the messages."""
-        self._last: dict[tuple[str, str, str], Fields] = {}
-        """(sender, receiver, kind) → the last such message that was sent."""
+        self._last: defaultdict[str, dict[tuple[str, str, bool, bool], Step]] = defaultdict(dict)
+        """Node → (peer, kind, whether it was sent, whether it has entries) → the last message."""
 
     def on_message(self, t: int, node: Node, line: Fields) -> None:
         """Notes a message."""
-        for receiver in line.get("to", ()):
-            self._last[node.name, receiver, line["kind"]] = line
-            if line.get("entries"):
-                self._last[node.name, receiver, WITH_ENTRIES] = line
+        for peer in (line["to"] or [""]) if "to" in line else [line["from"]]:
+            key = peer, line["kind"], "to" in line, bool(line.get("entries"))
+            self._last[node.name][key] = t, line
         if t >= self.since_ns:
             self._begin()
             self._lines[node.name, "to" if "to" in line else "from", line["kind"]].append(line)
@@ -77,35 +74,10 @@ class Period(Rules):
             self._begin()
             self.results[node.name].append(line)
 
-    def got_append(self, t: int, node: Node, _line: Fields) -> None:
-        """Notes that a node has heard a leader."""
-        self.heard[node.name] = t
-
-    def sent_append(self, _t: int, node: Node, line: Fields) -> None:
-        """Counts a message that needs an answer."""
-        self.unanswered.update((node.name, it) for it in line["to"])
-
-    def got_append_ok(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes that a follower has answered."""
-        self.unanswered[node.name, line["from"]] = 0
-
-    sent_snapshot, got_append_no, got_snapshot_ok = sent_append, got_append_ok, got_append_ok
-
     def on_role(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a leader that steps down on its own."""
         if node.role == "leader" and line["term"] == node.term:
             self.gave_up.add(node.term)
-
-    def on_durable(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a save. Lines that follow each other at once belong to one step."""
-        what = {"durable": "entries", "snapshot": "a snapshot", "vote": "its term"}[line["e"]]
-        if line["e"] == "durable" and not line["log"]:
-            return
-        before, earlier = self.saves.get(node.name, (t, ""))
-        together = earlier and t - before < TOGETHER_NS and what not in earlier
-        self.saves[node.name] = t, f"{earlier} and {what} in one step" if together else what
-
-    on_snapshot = on_vote = on_durable
 
     def sent(self, node: Node, *kinds: str, to: Node | None = None) -> list[Fields]:
         """The messages of some kinds that a node has sent in the period."""
@@ -117,23 +89,30 @@ class Period(Rules):
         lines = (it for kind in kinds for it in self._lines[node.name, "from", kind])
         return [it for it in lines if sender is None or sender.name == it["from"]]
 
-    def last_sent(self, node: Node, *kinds: str, to: Node | None = None) -> Fields | None:
-        """The last message of some kinds that a node has sent, even before the period."""
-        found = (
-            line
-            for (sender, receiver, kind), line in self._last.items()
-            if sender == node.name and kind in kinds and (to is None or to.name == receiver)
-        )
-        return max(found, key=lambda it: it["t"], default=None)
+    def last(self, node: Node, kinds: Sequence[str], peer: Node | None = None) -> list[Step]:
+        """A node's last message of each kind and direction, even from before the period.
 
-    def time(self, line: Fields) -> int:
-        """The time of a line, in run nanoseconds."""
-        clock = self.record.machine_clocks.get(line["node"])
-        return int(clock.to_harness(line["t"]) if clock else line["t"]) - self.record.origin_ns
+        Heartbeats and appends with entries count as two kinds. Messages from before the node's
+        start or its election are left out.
+        """
+        leader = self.cluster.leadership(node)
+        since, last = leader.t if leader else node.started, {}
+        for key, step in sorted(self._last[node.name].items(), key=lambda it: it[1][0]):
+            if key[1] in kinds and step[0] >= since and (peer is None or peer.name == key[0]):
+                last[key[1:]] = step
+        return sorted(last.values(), key=lambda it: it[0])
 
-    def when(self, line: Fields) -> str:
-        """The time of a line, for people."""
-        return f"{self.time(line) / 1e9:.3f} s"
+    def breach(
+        self, rule: Rule, node: Node, did: str, lines: Sequence[Step], hints: Sequence[Hint] = ()
+    ) -> Breach:
+        """A rule that is broken throughout the period. ``did`` follows the name of the node.
+
+        It blames no node, because either side of an exchange can be the one that is wrong.
+        """
+        evidence = f"a period began in which {node.name} {did} {node.summary()}"
+        if leader := self.cluster.leadership(node):
+            hints = [*hints, *failed_transfer(leader)]
+        return Breach(rule, self.since_ns, None, evidence, hints, lines)
 
     @cached_property
     def _window(self) -> Window | None:
@@ -156,22 +135,9 @@ class Period(Rules):
         window, pair, faults = self._window, {one.name, other.name}, self.record.faults
         if window and pair <= window.healthy:
             return pair not in map(set, window.cut)
-        ends = (
-            it.ended_ns if it.healed.holds else None for it in faults if it.kind != "membership"
-        )
+        others = (it for it in faults if not it.spans(Effect.MEMBERS_CHANGED))
+        ends = (it.ended_ns if it.healed.holds else None for it in others)
         return bool(faults) and all(it is not None and it <= self.since_ns for it in ends)
-
-    def learners(self, node: Node) -> str:
-        """A sentence about members without a vote, which a wrong quorum may count. May be empty."""
-        cluster = self.cluster
-        if not cluster.leaders:
-            return ""
-        leader = cluster.nodes[cluster.leaders[max(cluster.leaders)].node]
-        last = {it.name: self.last_sent(leader, "append", to=it) for it in cluster.nodes.values()}
-        rounds = {name: (it["term"], it["round"]) for name, it in last.items() if it}
-        members = {name for name, it in rounds.items() if it == max(rounds.values())}
-        members -= {*cluster.voters(node)}
-        return f" The quorum may wrongly include {names(members)}, without a vote." * bool(members)
 
     def is_majority(self, node: Node, others: set[str]) -> bool:
         """Whether a node and some others are a majority of its voters."""

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules, names
-from harness.core import findings
+from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.quorums import share
+from harness.checker.diagnosis.rule import Rules, hint
 from harness.core.run import RunRecord
+from harness.traces.shapes import Fields
 
 
 class PreVotes(Rules):
@@ -23,16 +25,13 @@ class PreVotes(Rules):
         if line["pre"]:
             self._granted[node.name, line["term"]].add(line["from"])
 
-    def sent_vote(self, t: int, node: Node, line: Fields) -> None:
+    def sent_vote(self, _t: int, node: Node, line: Fields) -> None:
         """Checks that a pre-vote has succeeded before a request for real votes."""
         key, voters = (node.name, line["term"]), self.cluster.voters(node)
         granted = (self._granted[key] | {node.name}) & {*voters}
         if line["pre"]:
             self._asked.add(key)
         elif not line["transfer"] and 2 * len(granted) <= len(voters):
-            mechanism, why = "Candidates skip the pre-vote.", "It had not asked for pre-votes."
-            if key in self._asked:
-                mechanism = "A node started an election although its pre-vote had no majority."
-                why = f"Of {len(voters)} voters, only {names(granted)} had agreed."
-            evidence = f"{node.name} asked for votes in term {line['term']}. {why}"
-            self.report(findings.NO_PRE_VOTE, t, mechanism, evidence)
+            did = f"began term {line['term']} with the pre-votes of {share(granted, voters)}."
+            hints = hint("skipped", key not in self._asked, "It had not asked for pre-votes.")
+            self.report(Rule.PRE_VOTE, did, hints)

@@ -6,24 +6,28 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Leader, Node
-from harness.checker.diagnosis.coincidences import TRANSFER_NS
-from harness.checker.diagnosis.rule import MOST, Rules, Why, names
+from harness.checker.diagnosis.cluster import Cluster, Leader, Node
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import MOST, Breach, Hint, Rules, Strength, hint, names
 from harness.checker.explain.circumstances import end_of
-from harness.core import causes
-from harness.core.operations import READS, Operation, Outcome
+from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
-
-UNCONFIRMED = "A leader allowed a read without a majority confirming that it was still the leader."
-EARLIER_REQUEST = (
-    "A follower served a read with a read index that it had requested before the read."
-)
+from harness.traces.shapes import Fields
 
 Event = tuple[Any, ...]
 """A time, and what happened then."""
+
+
+class Skipped(NamedTuple):
+    """The step that was skipped for a read, and the node that skipped it."""
+
+    rule: Rule
+    node: str
+    evidence: str
+    hints: Sequence[Hint] = ()
 
 
 class Reads(Rules):
@@ -56,11 +60,6 @@ class Reads(Rules):
         """Notes a commit index."""
         self._events[node.name, "commit"].append((t, line["index"]))
 
-    def on_operator(self, t: int, node: Node, line: Fields) -> None:
-        """Notes a transfer."""
-        if (line["request"], line["result"]) == ("transfer", "ok"):
-            self._events[node.name, "transfer"].append((t,))
-
     def sent_append(self, t: int, node: Node, line: Fields) -> None:
         """Notes a broadcast."""
         self._events[node.name, "round"].append((t, line["round"]))
@@ -79,7 +78,7 @@ class Reads(Rules):
 
     def sent_read_ok(self, t: int, node: Node, line: Fields) -> None:
         """Notes that a leader has answered it."""
-        self._events[node.name, "gave"].append((t, line["to"][0], line["id"]))
+        self._events[node.name, "gave"].append((t, names(line["to"]), line["id"]))
 
     def got_read_ok(self, t: int, node: Node, line: Fields) -> None:
         """Notes a read index."""
@@ -97,65 +96,45 @@ class Reads(Rules):
     def explain(self, until_ns: int) -> None:
         """Reports the reads that ended before a time and were served from an old state."""
         for read, seen in old_reads(self.record, until_ns)[-MOST:]:
-            index = seen.position or 0
-            if index in self.cluster.commits and (why := self._skipped_step(read, index)):
-                evidence = (
-                    f"{read.node} served a read from its state after entry {read.position}, "
-                    f"although entry {index} had been in an answer before this read began. "
-                )
-                self.report(
-                    why.cause,
-                    end_of(read),
-                    why.mechanism,
-                    evidence + why.evidence,
-                    why.hints,
-                    node=why.node or read.node,
-                )
+            if seen.position in self.cluster.commits:
+                how = f"at entry {read.position}, after a client had seen entry {seen.position}"
+                self._report(read, seen.position, how)
 
     def explain_alone(self, read: Operation) -> None:
         """Reports a read that was served without a path to a majority."""
-        if why := self._skipped_step(read, None):
-            evidence = f"{read.node} served a read while it was cut off. {why.evidence}"
-            self.report(
-                why.cause,
-                end_of(read),
-                why.mechanism,
-                evidence.rstrip(),
-                why.hints,
-                node=why.node or read.node,
-            )
+        self._report(read, None, "while it was cut off")
 
-    def _skipped_step(self, read: Operation, index: int | None) -> Why | None:
+    def _report(self, read: Operation, index: int | None, how: str) -> None:
+        if why := self._skipped_step(read, index):
+            did = f"{read.node} served a read {how}. {why.evidence}"
+            self.keep(Breach(why.rule, end_of(read), why.node, did, why.hints))
+
+    def _skipped_step(self, read: Operation, index: int | None) -> Skipped | None:
         """The step that was skipped for a read. ``index`` is the entry that it lacks, if any."""
         node, error = read.node or "", self.record.uncertainty_ns
         since, until = read.start - error, end_of(read) + error
-        roles = [self._last(node, "role", since), *self._during(node, "role", since, until)]
-        led = [it[2] for it in roles if it and it[1] == "leader"]
+        led = self._led(node, since, until)
         answers = self._during(node, "got", since, until)
         if led and not answers:
             return self._by_leader(self.cluster.leaders[led[0]], index, since, until)
         if led or not self.cluster.has_messages:
             return None
         if not answers:
-            mechanism = "A follower served a read without a read index from the leader."
-            return Why(causes.LAGGING_FOLLOWER, mechanism, f"None reached {node} during the read.")
+            return Skipped(Rule.AWAIT_READ_INDEX, node, "It was a follower, and got no read index.")
         asked = {number: t for t, number in self._during(node, "asked", since, until)}
         own = [it for it in answers if it[2] in asked and asked[it[2]] <= it[0]]
         if fitting := [it for it in own if it[3] <= (read.position or 0)]:
             return self._given(node, fitting[-1], index, since)
         earlier = [it for it in answers if it not in own and it[3] <= (read.position or 0)]
         if earlier and not own:
-            evidence = (
-                f"{node} got only the answer to an earlier request, with index {earlier[-1][3]}."
-            )
-            return Why(causes.OLD_READ_INDEX, EARLIER_REQUEST, evidence)
+            did = f"It got only the answer to an earlier request, with index {earlier[-1][3]}."
+            return Skipped(Rule.FRESH_READ_INDEX, node, did)
         if earlier:
             return None  # Both mistakes fit.
-        mechanism = "A node served a read before it had applied the entries up to the read index."
         _, leader, _, given = (own or answers)[-1]
-        return Why(causes.LAGGING_FOLLOWER, mechanism, f"{leader} had given it the index {given}.")
+        return Skipped(Rule.AWAIT_READ_INDEX, node, f"{leader} had given it the index {given}.")
 
-    def _given(self, node: str, answer: Event, index: int | None, since: int) -> Why | None:
+    def _given(self, node: str, answer: Event, index: int | None, since: int) -> Skipped | None:
         """Why a follower got a read index that was too low."""
         t, name, number, given = answer
         until = t + self.record.uncertainty_ns
@@ -164,55 +143,46 @@ class Reads(Rules):
             for kind in ("was asked", "gave")
         )
         if not (arrived and sent):
-            evidence = (
-                f"{node} had used the id {number} again, and got the answer to its first use."
-            )
-            return Why(causes.OLD_READ_INDEX, EARLIER_REQUEST, evidence)
-        roles = [
-            self._last(name, "role", arrived[0] - 1),
-            *self._during(name, "role", arrived[0], sent[0]),
-        ]
-        if all(it and it[1] != "leader" for it in roles):
-            mechanism = "A node that was not the leader answered a request for a read index."
-            return Why(causes.OLD_LEADER, mechanism, f"{name} had given it the index {given}.")
+            did = f"It had used the id {number} again, and got the answer to its first use."
+            return Skipped(Rule.FRESH_READ_INDEX, node, did)
+        did = f"{name} had given it the index {given}."
+        if not self._led(name, arrived[0] - 1, sent[0]):
+            hints = hint("no-leader", True, f"{name} was not the leader.", Strength.SURE)
+            return Skipped(Rule.READ_QUORUM, name, did, hints)
         terms = [it for it in self.cluster.leaders.values() if it.node == name and it.t <= sent[0]]
         why = self._by_leader(terms[-1], index, arrived[0], sent[0]) if terms else None
-        return why and why._replace(
-            node=name, evidence=f"{name} had given it the index {given}. {why.evidence}"
-        )
+        return why and why._replace(evidence=f"{did} {why.evidence}")
 
-    def _by_leader(self, leader: Leader, index: int | None, since: int, until: int) -> Why | None:
+    def _led(self, node: str, since: int, until: int) -> list[int]:
+        """The terms that a node has led in a period."""
+        roles = [self._last(node, "role", since), *self._during(node, "role", since, until)]
+        return [it[2] for it in roles if it and it[1] == "leader"]
+
+    def _by_leader(
+        self, leader: Leader, index: int | None, since: int, until: int
+    ) -> Skipped | None:
         """Why a leader chose a read index below ``index`` for a read between two times."""
         name, hints = leader.node, self._unconfirmed(leader, since, until)
-        if index is None:
-            return (
-                Why(causes.OLD_LEADER, UNCONFIRMED, f"{name} led term {leader.term}.", hints)
-                if hints
-                else None
-            )
-        newer = self.cluster.commits[index].leader
         commit = (self._last(name, "commit", since) or (0, 0))[1]
+        did = f"{name} led term {leader.term}, with commit index {commit}."
+        if index is None:
+            return Skipped(Rule.READ_QUORUM, name, did, hints) if hints else None
+        newer = self.cluster.commits[index].leader
         if newer.term > leader.term:
-            evidence = (
-                f"{name} still acted as leader of term {leader.term}, but {newer.node} had led "
-                f"term {newer.term} for {show_ms(max(0, until - newer.t))}."
+            did += (
+                f" {newer.node} had led term {newer.term} for {show_ms(max(0, until - newer.t))}."
             )
-            return Why(causes.OLD_LEADER, UNCONFIRMED, evidence, hints)
+            return Skipped(Rule.READ_QUORUM, name, did, hints)
         if commit >= index:
-            mechanism = "A leader allowed a read at an index below its own commit index."
-            return Why(causes.OLD_READ_INDEX, mechanism, f"{name} had committed entry {commit}.")
+            return Skipped(Rule.FRESH_READ_INDEX, name, did)
         if newer.term == leader.term or commit > leader.log.last:
             return None
-        evidence = (
-            f"When the read began, {name} had not yet committed an entry of its term "
-            f"{leader.term}, so its commit index was still {commit}."
-        )
-        if "none" in hints:
-            return Why(causes.OLD_LEADER, UNCONFIRMED, evidence, hints)
-        mechanism = "A new leader chose a read index before it had committed an entry of its term."
-        return Why(causes.NEW_LEADER, mechanism, evidence)
+        did += f" Its term began with entry {leader.log.last + 1}."
+        if any(it.id == "unconfirmed" for it in hints):
+            return Skipped(Rule.READ_QUORUM, name, did, hints)
+        return Skipped(Rule.READ_OWN_TERM, name, did)
 
-    def _unconfirmed(self, leader: Leader, since: int, until: int) -> dict[str, str]:
+    def _unconfirmed(self, leader: Leader, since: int, until: int) -> list[Hint]:
         """Hints at what a leader took for the confirmation of a read. Empty if it had one."""
         name = leader.node
         voters = {*(self._last(name, "voters", until) or (0, ()))[1]}
@@ -221,21 +191,11 @@ class Reads(Rules):
         fresh = {it[1] for it in answers if it[2] > number and it[3] == leader.term}
         old = {it[1] for it in answers} - fresh
         if not self.cluster.has_messages or 2 * len((fresh | {name}) & voters) > len(voters):
-            return {}
-        if fresh - voters:
-            return {"learners": f"It was confirmed by {names(fresh - voters)}, without a vote."}
-        if fresh:
-            return {"few": f"Of {len(voters)} voters, only {names(fresh | {name})} confirmed it."}
-        hints = {
-            "none": f"{name} did not wait for answers to a new heartbeat, so it relied on earlier "
-            "answers or on a lease, or checked nothing."
-        }
-        asked = self._last(name, "transfer", until)
-        if asked and asked[0] >= max(leader.t, since - TRANSFER_NS):
-            hints["transfer"] = f"{name} was transferring its leadership."
-        if old:
-            hints["old"] = f"{names(old)} answered only heartbeats from before the read."
-        return hints
+            return []
+        few = f"Only {names(fresh | {name})} confirmed it, and the voters were {names(voters)}."
+        none = f"{name} got no answer to a new heartbeat, so it used a lease or checked nothing."
+        hints = hint("few", fresh, few) + hint("unconfirmed", not fresh, none)
+        return hints + hint("old-round", old, f"{names(old)} answered only earlier heartbeats.")
 
 
 def old_reads(record: RunRecord, until_ns: int) -> list[tuple[Operation, Operation]]:
@@ -248,7 +208,7 @@ def old_reads(record: RunRecord, until_ns: int) -> list[tuple[Operation, Operati
     ends = sorted(done, key=end_of, reverse=True)
     seen: Operation | None = None
     found = []
-    for read in sorted((it for it in done if it.call.f in READS), key=lambda it: it.start):
+    for read in sorted((it for it in done if it.call.function.reads), key=lambda it: it.start):
         while ends and end_of(ends[-1]) < read.start:
             ended = ends.pop()
             if seen is None or (ended.position or 0) > (seen.position or 0):

@@ -3,11 +3,32 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from dataclasses import dataclass
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import SURE, Rules
-from harness.core import causes
+from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import Hint, Rules, hint, names
 from harness.core.run import RunRecord
+from harness.traces.shapes import Fields
+
+UNANSWERED = "not answered"
+
+
+@dataclass(slots=True)
+class Forward:
+    """A write that a follower has passed on.
+
+    Attributes:
+        is_reused: its sender had used the same id before a restart.
+        fate: ``not answered``, ``answered`` or ``refused``.
+    """
+
+    t: int
+    sender: str
+    to: str
+    is_reused: bool
+    arrivals: int = 0
+    fate: str = UNANSWERED
 
 
 class Requests(Rules):
@@ -20,19 +41,12 @@ class Requests(Rules):
         super().__init__(cluster, record)
         self.indexes: defaultdict[str, list[int]] = defaultdict(list)
         """Checksum → the committed entries that have it."""
-        self.forwards: defaultdict[str, list[tuple[int, str, int, str]]] = defaultdict(list)
-        """Checksum → the time, sender, id and receiver of each forward that was sent."""
-        self.arrivals: defaultdict[tuple[str, int], list[int]] = defaultdict(list)
-        """The sender and id of a forward → when it arrived."""
-        self.refused: set[tuple[str, int]] = set()
-        """The sender and id of each forward whose refusal arrived."""
-        self.refused_by_leader: set[tuple[str, int]] = set()
-        """Those that a node refused while it was the leader."""
+        self.forwards: defaultdict[str, list[Forward]] = defaultdict(list)
+        """Checksum → the forwards that were sent."""
         self.answers: defaultdict[str, list[tuple[int, str, Fields]]] = defaultdict(list)
         """Checksum → the time, node and line of each answer."""
         self.has_sessions = False
-        self._ids: dict[tuple[str, int], tuple[int, str]] = {}
-        self._answered: set[tuple[str, int]] = set()
+        self._ids: defaultdict[tuple[str, int], list[Forward]] = defaultdict(list)
         self._top = 0
 
     def catch_up(self) -> None:
@@ -47,27 +61,31 @@ class Requests(Rules):
 
     def sent_forward(self, t: int, node: Node, line: Fields) -> None:
         """Notes a forward."""
-        self.forwards[line["sum"]].append((t, node.name, line["id"], line["to"][0]))
-        self._ids.setdefault((node.name, line["id"]), (t, line["sum"]))
+        alike = self._ids[node.name, line["id"]]
+        is_reused = bool(alike) and alike[0].t < node.started
+        alike.append(Forward(t, node.name, names(line["to"]), is_reused))
+        self.forwards[line["sum"]].append(alike[-1])
 
-    def got_forward(self, t: int, _node: Node, line: Fields) -> None:
+    def got_forward(self, _t: int, _node: Node, line: Fields) -> None:
         """Notes the arrival of a forward."""
-        self.arrivals[line["from"], line["id"]].append(t)
+        for forward in self._ids[line["from"], line["id"]][-1:]:
+            forward.arrivals += 1
 
     def got_forward_ok(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes that a forward was answered or refused."""
-        self._answered.add((node.name, line["id"]))
-        if line.get("refused"):
-            self.refused.add((node.name, line["id"]))
+        """Notes the first answer to a forward."""
+        for forward in self._ids[node.name, line["id"]][-1:]:
+            if forward.fate == UNANSWERED:
+                forward.fate = "refused" if line.get("refused") else "answered"
 
-    def sent_forward_ok(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes that a leader refuses a forward."""
-        if line.get("refused") and node.role == "leader":
-            self.refused_by_leader.add((line["to"][0], line["id"]))
-
-    def reused(self, node: Node, number: int) -> bool:
-        """Whether a node had used the id of a forward before its last start."""
-        return self._ids.get((node.name, number), (node.started, ""))[0] < node.started
+    def way(self, content: str, node: str | None, since: float, until: float) -> list[Hint]:
+        """What became of the forwards of a write that a node has sent in a period."""
+        own = [it for it in self.forwards[content] if it.sender == node and since <= it.t <= until]
+        fates = ", then ".join(f"to {it.to} ({it.fate})" for it in own[-3:])
+        twice = {it.to for it in own if it.arrivals > 1}
+        hints = hint("forwarded", own, f"{node} had forwarded such a write {fates}.")
+        hints += hint("duplicated", twice, f"One message reached {names(twice)} more than once.")
+        is_reused = any(it.is_reused for it in own)
+        return hints + hint("reused", is_reused, f"{node} had used the same id before a restart.")
 
     def on_ack(self, _t: int, _node: Node, line: Fields) -> None:
         """Notes whether clients have sessions."""
@@ -81,42 +99,11 @@ class Requests(Rules):
         if not there or there == content:
             return
         self.catch_up()
-        hints = {}
-        own = [it for it in self.forwards.get(content, ()) if it[1] == node.name]
-        if own and self.reused(node, own[-1][2]):
-            hints["reused"] = (
-                f"{node.name} had forwarded the write with the id {own[-1][2]}, which it had "
-                "already used before its restart."
-            )
-        elif own and all(it[1:3] not in self._answered for it in own):
-            hints[SURE + "unanswered"] = (
-                f"{node.name} had forwarded the write, but the answer with its id had not arrived. "
-                "So it has used the answer to another forward."
-            )
-        replaced = [
-            term
-            for term in self.cluster.leaders
-            if self.cluster.entries.get((index, term), ("",))[0] == content
-        ]
-        if replaced:
-            hints["replaced"] = (
-                f"The write had been appended at this index in term {replaced[0]}, and an entry of "
-                f"term {self.cluster.committed_term(index)} had replaced it."
-            )
-        elif not hints and (entries := self.indexes.get(content)):
-            near = min(entries, key=lambda it: abs(it - index))
-            hints["later" if near > index else "earlier"] = (
-                f"The write itself is the later entry {near}, so it may have been taken for a "
-                "repetition of the other request."
-                if near > index
-                else f"The write itself is the earlier entry {near}, so the leader has tied the "
-                "waiting request to the wrong index."
-            )
-        self.report(
-            causes.WRONG_ANSWER,
-            t,
-            "A client got the result of another request.",
-            f"{node.name} answered a write with the result of entry {index}, which contains a "
-            "different request.",
-            hints,
-        )
+        hints = self.way(content, node.name, node.started, t)
+        for term in self.cluster.leaders:
+            was_there = self.cluster.entries.get((index, term), ("",))[0] == content
+            hints += hint("replaced", was_there, f"The write had had this index in term {term}.")
+        own = min(self.indexes.get(content, ()), key=lambda it: abs(it - index), default=0)
+        hints += hint("elsewhere", own, f"The write itself is entry {own}.")
+        did = f"answered a write with the result of entry {index}, which has another request."
+        self.report(Rule.OWN_RESULT, did, hints)

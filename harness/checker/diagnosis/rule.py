@@ -1,17 +1,19 @@
-"""The base class of the rules, and what they find."""
+"""What the rules find, how it is printed, and the base class of their checks."""
 
 from __future__ import annotations
 
-from collections import Counter, deque
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from types import MappingProxyType
-from typing import NamedTuple
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, auto
 
 from harness.checker.checks.results import listed
-from harness.checker.diagnosis.cluster import Cluster
+from harness.checker.diagnosis.cluster import Cluster, Step
+from harness.checker.diagnosis.properties import Rule
+from harness.core.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
+from harness.traces.shapes import Fields
 
 MOST = 30
 """The number of breaches that are kept for each rule."""
@@ -19,17 +21,37 @@ MOST = 30
 STEP_NS = SECOND // 100
 """The lines of one step of a node are at most this far apart."""
 
-WEAK = "weak: "
-"""A hint whose name begins with this is shown only if no other hint fits."""
-
-SURE = "sure: "
-"""A hint whose name begins with this cannot fit by chance, so one breach is enough."""
-
-EVENTS = ("restart", "transfer", "snapshot")
-"""A rare event is not named again if the cause already has its word."""
-
 AGREEMENT = 0.8
 """A hint is shown only if it fits this share of all breaches of its rule."""
+
+ENVELOPE = frozenset({"t", "node", "e", "to", "from"})
+_HIDDEN = ENVELOPE | {"kind", "sum", "sums", "content", "state", "states", "version", "bugs"}
+_WIDTH = 120
+"""The fields of a printed line are cut to this many characters."""
+
+
+class Strength(Enum):
+    """How easily a hint fits by chance."""
+
+    WEAK = auto()
+    """It is shown only if no stronger hint fits."""
+    USUAL = auto()
+    SURE = auto()
+    """It cannot fit by chance, so one breach is enough."""
+
+
+@dataclass(frozen=True, slots=True)
+class Hint:
+    """Sentences that narrow a cause down. Hints with one ``id`` state the same kind of fact."""
+
+    id: str
+    strength: Strength
+    text: str
+
+
+def hint(name: str, fits: object, text: str, strength: Strength = Strength.USUAL) -> list[Hint]:
+    """A list with the hint if it ``fits``, and otherwise an empty one."""
+    return [Hint(name, strength, text)] if fits else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,63 +59,58 @@ class Breach:
     """A step at which a node broke a rule.
 
     Attributes:
-        cause: the id of the cause (:mod:`harness.core.causes`).
         t: the time of the step, in run nanoseconds.
-        mechanism: a sentence that says what failed, without names and numbers.
-        evidence: what the node did, as sentences.
-        hints: sentences that narrow the cause down, by name. One of them can fit by chance.
         node: the node that made the step, if it is known.
+        evidence: what the node did, as sentences.
+        lines: the last lines in the node's trace.
     """
 
-    cause: str
+    rule: Rule
     t: int
-    mechanism: str
+    node: str | None
     evidence: str
-    hints: Mapping[str, str] = field(default_factory=dict)
-    node: str = ""
+    hints: Sequence[Hint] = ()
+    lines: Sequence[Step] = ()
+
+    def cause(self) -> Cause:
+        """Describes the breach."""
+        when = f"At {self.t / SECOND:.3f} s" if self.t >= 0 else "Before the load began"
+        sentences = [f"Broken rule “{self.rule.id}”: {self.rule.text}", f"{when}, {self.evidence}"]
+        evidence = [" ".join((*sentences, *(it.text for it in self.hints)))]
+        if self.lines:
+            lines = "; ".join(f"{t / SECOND:.3f} s {_line(it)}" for t, it in self.lines)
+            evidence.append(f"Last in the trace of {self.lines[0][1]['node']}: {lines}.")
+        return Cause(self.rule.cause, self.node, self.t, tuple(evidence))
 
 
-class Why(NamedTuple):
-    """A :class:`Breach` without its time."""
-
-    cause: str
-    mechanism: str
-    evidence: str
-    hints: Mapping[str, str] = MappingProxyType({})
-    node: str = ""
-
-
-def words(
-    breaches: Sequence[Breach], shared: Callable[[Sequence[tuple[str, int]]], list[str]]
-) -> str:
-    """Describes one of the breaches of a rule: the first with the hints that most of them have.
-
-    ``shared`` returns sentences about what nodes had in common at some times.
-    """
-    counts = Counter(name for it in breaches for name in it.hints)
-    usual = [
-        name
-        for name, count in counts.items()
-        if count >= AGREEMENT * len(breaches) or name.startswith(SURE)
-    ]
-    usual = [name for name in usual if not name.startswith(WEAK)] or usual
-    first = max(breaches, key=lambda it: sum(name in it.hints for name in usual))
-    hints = [first.hints[name] for name in usual if name in first.hints]
-    if first.node:
-        others = (it for it in breaches if it.node and it is not first)
-        said = " ".join((first.mechanism, first.evidence, *hints))
-        events = shared([(it.node, it.t) for it in (first, *others)])
-        if "became leader" in said:
-            events = [it for it in events if "become the leader" not in it]
-        hints += (it for it in events if not any(word in it and word in said for word in EVENTS))
-    return " ".join((first.mechanism, f"{_when(first.t)}, {first.evidence}", *hints))
+def _line(line: Fields) -> str:
+    what = line["e"]
+    if what == "file":
+        return f"{line['op']} {line['name']} (size {line['size']})"
+    if what == "message" and "to" in line:
+        what = f"{line['kind']} to {listed(line['to']) or 'a client'}"
+    elif what == "message":
+        what = f"{line['kind']} from {line['from']}"
+    elif what == "durable":
+        what = f"durable from {line['from']}"
+    fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in _HIDDEN)
+    return f"{what} ({fields[:_WIDTH]}{'…' * (len(fields) > _WIDTH)})"
 
 
-def _when(t: int) -> str:
-    return f"At {t / 1e9:.3f} s" if t >= 0 else "Before the load began"
+def typical(breaches: Sequence[Breach]) -> Breach:
+    """The first breach with the hints that most breaches have, without its other hints."""
+    counts = Counter((it.id, it.strength) for breach in breaches for it in breach.hints)
+    usual = {
+        name: strength
+        for (name, strength), count in counts.items()
+        if count >= AGREEMENT * len(breaches) or strength is Strength.SURE
+    }
+    shown = {name for name, it in usual.items() if it is not Strength.WEAK} or {*usual}
+    first = max(breaches, key=lambda breach: sum(it.id in shown for it in breach.hints))
+    return replace(first, hints=[it for it in first.hints if it.id in shown])
 
 
-def names(nodes: Sequence[str] | set[str]) -> str:
+def names(nodes: Collection[str]) -> str:
     """The names of nodes, in order: ``n1 and n3``, or ``no node``."""
     return listed(sorted(nodes)) if nodes else "no node"
 
@@ -104,7 +121,7 @@ def span(first: int, last: int) -> str:
 
 
 class Rules:
-    """A group of rules.
+    """Checks a group of rules.
 
     A method ``on_E(t, node, line)`` is called for each event E. The methods ``sent_K`` and
     ``got_K`` are called for each message of kind K. ``cluster`` does not include the line yet.
@@ -113,41 +130,26 @@ class Rules:
     def __init__(self, cluster: Cluster, record: RunRecord) -> None:
         self.cluster, self.record = cluster, record
         self.found: dict[str, list[Breach]] = {}
-        """Mechanism → its breaches."""
-        self._suspected: deque[tuple[Breach, Callable[[], bool]]] = deque()
-        self._uncertainty_ns = record.uncertainty_ns
+        """The id of a rule → its breaches."""
 
     def report(
         self,
-        cause: str,
-        t: int,
-        mechanism: str,
+        rule: Rule,
         evidence: str,
-        hints: Mapping[str, str] | None = None,
-        *,
+        hints: Sequence[Hint] = (),
         unless: Callable[[], bool] | None = None,
-        node: str | None = None,
     ) -> None:
-        """Records a :class:`Breach`.
+        """Records that the current line breaks a rule. ``evidence`` follows the node's name.
 
         Pass ``unless`` if an event of another node could refute it. Because of the clock error,
-        this event may still come. ``unless`` returns whether it has come. The default for
-        ``node`` is the node of the current line.
+        this event may still come. ``unless`` returns whether it has come.
         """
-        node = self.cluster.current if node is None else node
-        breach = Breach(cause, t, mechanism, evidence, {} if hints is None else hints, node)
-        if unless is not None and self._uncertainty_ns:
-            self._suspected.append((breach, unless))
-        else:
-            self._keep(breach)
+        node = self.cluster.nodes[self.cluster.current]
+        t, _ = node.recent[-1]
+        breach = Breach(rule, t, node.name, f"{node.name} {evidence}", hints, node.lines())
+        self.cluster.suspect(t, unless, lambda: self.keep(breach))
 
-    def _keep(self, breach: Breach) -> None:
-        if len(alike := self.found.setdefault(breach.mechanism, [])) < MOST:
+    def keep(self, breach: Breach) -> None:
+        """Adds a breach to :attr:`found`."""
+        if len(alike := self.found.setdefault(breach.rule.id, [])) < MOST:
             alike.append(breach)
-
-    def settle(self, t: float) -> None:
-        """Decides about the suspected breaches that no event from time ``t`` on can refute."""
-        while self._suspected and self._suspected[0][0].t + self._uncertainty_ns < t:
-            breach, refuted = self._suspected.popleft()
-            if not refuted():
-                self._keep(breach)

@@ -10,24 +10,16 @@ from harness.checker.diagnosis import stalled_requests as clients
 from harness.checker.diagnosis.ballots import Ballots
 from harness.checker.diagnosis.period import Period
 from harness.checker.diagnosis.requests import Requests
-from harness.checker.diagnosis.rule import Breach, Why
+from harness.checker.diagnosis.rule import Breach
 
 
-def stall(
+def stalls(
     period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str], *, reads: bool
-) -> Breach | None:
-    """The step that fails again and again.
+) -> Iterator[Breach]:
+    """The broken rules in the order of a request's needs: leader, followers, commits and answers.
 
     ``waiting`` are single nodes that did not serve. ``reads`` is whether they served no reads.
     """
-    why = next(_reasons(period, ballots, requests, waiting, reads=reads), None)
-    return why and Breach(why.cause, period.since_ns, why.mechanism, why.evidence)
-
-
-def _reasons(
-    period: Period, ballots: Ballots, requests: Requests, waiting: Sequence[str], *, reads: bool
-) -> Iterator[Why]:
-    """The reasons in the order of a request's needs: a leader, followers, commits and answers."""
     if not period.cluster.has_messages:
         return
     for node in period.healthy:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from itertools import islice
 
-from harness.checker.diagnosis.cluster import Cluster, Fields, Node
-from harness.checker.diagnosis.rule import Rules
-from harness.core import causes
+from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.properties import Rule
+from harness.checker.diagnosis.rule import ENVELOPE, Rules
 from harness.core.run import RunRecord
+from harness.traces.shapes import Fields
 
-ENVELOPE = frozenset({"t", "node", "e", "to", "from"})
 CHECKSUMS = ("content", "sum")
 RECENT = 50
 """A changed message is compared with this many of its sender's last messages."""
@@ -25,7 +25,7 @@ class Wire(Rules):
         """(sender, kind) → the values of each message."""
         self._fields: dict[str, tuple[str, ...]] = {}
 
-    def on_message(self, t: int, node: Node, line: Fields) -> None:
+    def on_message(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a message that is sent, and checks one that arrives."""
         kind = line["kind"]
         if kind not in self._fields:
@@ -48,12 +48,6 @@ class Wire(Rules):
                 "another content" if name in CHECKSUMS else f"{name} {new} instead of {old}"
                 for name, old, new in changed
             )
-            self.report(
-                causes.CHANGED_MESSAGE,
-                t,
-                "A message changed between its sender and its receiver, so it was encoded or "
-                "decoded wrongly, or damage was not noticed.",
-                f"{node.name} handled a message “{kind}” that {line['from']} had never sent. "
-                f"Compared with the most similar one, it has {how}.",
-                unless=lambda: values in sent,
-            )
+            did = f"got a message “{kind}” that {line['from']} had never sent. "
+            did += f"Compared with the most similar one, it has {how}."
+            self.report(Rule.INTACT_MESSAGE, did, unless=lambda: values in sent)

@@ -8,9 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from harness.checker.diagnosis.diagnose import diagnose
+from harness.checker.diagnosis.diagnose import first_breach
+from harness.checker.diagnosis.rule import Breach
 from harness.core import findings
-from harness.core.causes import Cause
 from harness.core.machine_clocks import ClockReading, MachineClock
 from harness.core.operations import History
 from harness.core.run import RunRecord
@@ -39,9 +39,9 @@ def run_of(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) 
     )
 
 
-def diagnosed(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) -> Cause | None:
+def diagnosed(folder: Path, lines: Iterable[Mapping[str, Any]], error_ns: int = 0) -> Breach | None:
     """The cause of a violation that comes after all lines."""
-    return diagnose(run_of(folder, lines, error_ns), LOSS)
+    return first_breach(run_of(folder, lines, error_ns), LOSS)
 
 
 def lines_of(world: World) -> list[dict[str, Any]]:
@@ -49,3 +49,14 @@ def lines_of(world: World) -> list[dict[str, Any]]:
     return [
         json.loads(row) for file in world.traces.values() for row in file.getvalue().splitlines()
     ]
+
+
+def assert_breach(found: Breach | None, expected: str) -> None:
+    """``expected`` has the ids of a rule and of its hints. It is empty if no rule is broken."""
+    words = found and found.cause().words
+    ids = [found.rule.id, *(it.id for it in found.hints)] if found else []
+    assert ids == expected.split(), f"{ids}: {words}"
+
+
+def label(parameter: object) -> str:
+    return parameter if isinstance(parameter, str) else ""

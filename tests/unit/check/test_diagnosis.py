@@ -1,7 +1,4 @@
-"""Tests the rules of the diagnosis with handwritten traces.
-
-Several rules share the id of a cause, so each test also names a word that identifies its rule.
-"""
+"""Tests the rules of the diagnosis with handwritten traces."""
 
 from __future__ import annotations
 
@@ -10,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.checker.diagnosis.diagnose import diagnose
+from harness.checker.diagnosis.diagnose import diagnose, first_breach
 from harness.checker.explain.causes import causes as reported
 from harness.core import causes, findings
 from harness.core.operations import Call, History, Operation, Outcome
@@ -18,13 +15,14 @@ from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.values import freeze
 from harness.core.verdict import CRASHES, Anomaly, CheckResult, Verdict
-from tests.unit.check.diagnoses import LOSS, diagnosed, run_of
+from tests.unit.check.diagnoses import LOSS, assert_breach, diagnosed, label, run_of
 from tests.unit.check.forked import FIFTH, FORKED, append, confirm, elected, message
 from tests.unit.check.lines import (
     BOOTS,
     GOOD,
     NODES,
     Line,
+    ack,
     apply,
     boot,
     commit,
@@ -40,7 +38,8 @@ from tests.unit.reports.records import fault
 REPAIRED = [*append(50, "n1", 1, 1, 3), durable(52, "n1", 2, [[2, 4, 2]])]
 CHANGED = append(50, "n1", 1, 1, 0)[0], append(50, "n1", 1, 1, 0, 9)[1]
 LOG = [[1, 1, 1], [2, 4, 2]]
-DIVERGE, STATES = causes.LOGS_DIVERGE, findings.DIFFERENT_STATES_AT_ONE_INDEX
+THIRD = role(50, "n1", "candidate", 3)
+FIRST_CONFIG = config(3, "n2", 0, *NODES)
 
 
 def reject(t: int, prev: int, index: int) -> list[Line]:
@@ -52,103 +51,143 @@ def test_a_correct_repair_breaks_no_rule(tmp_path: Path) -> None:
     assert diagnosed(tmp_path, [*FORKED, *REPAIRED, *more, boot(60, "n1", LOG)]) is None
 
 
-@pytest.mark.parametrize(
-    ("lines", "cause", "word"),
-    [
-        ([*append(50, "n1", 1, 1, 0, 4), commit(52, "n1", 3, 1)], DIVERGE, "append ended"),
-        ([*append(50, "n1", 3, 2, 0, 4), commit(52, "n1", 3, 1)], DIVERGE, "consistency check"),
-        ([*append(50, "n3", 4, 2, 0, 2), commit(52, "n3", 4, 2)], DIVERGE, "had allowed"),
-        (
-            [*message(50, "n2", "n1", "read-ok", id=1, index=4), commit(52, "n1", 3, 1)],
-            DIVERGE,
-            "took a read index",
-        ),
-        (
-            [*message(50, "n2", "n1", "transfer", term=2), commit(52, "n1", 3, 1)],
-            DIVERGE,
-            "“transfer”",
-        ),
-        ([boot(50, "n1", [[1, 3, 1]], term=2), commit(52, "n1", 3, 1)], DIVERGE, "After a start"),
-        ([*append(50, "n1", 1, 1, 0), *confirm(52, "n1", 3)], DIVERGE, "confirmed more"),
-        ([*append(50, "n1", 1, 1, 1), *confirm(52, "n1", 2)], DIVERGE, "kept an entry"),
-        ([*append(50, "n1", 3, 2, 1), durable(52, "n1", 4, [[4, 4, 2]])], DIVERGE, "accepted"),
-        ([*append(50, "n3", 4, 2, 1), *confirm(52, "n3", 5)], causes.NOT_ON_DISK, "synced"),
-        ([snapshot(50, "n3", 3, 2), durable(51, "n3", 4, [])], DIVERGE, "installed"),
-        ([*append(50, "n1", 1, 1, 3), durable(52, "n1", 2, [[2, 4, 2]], [3])], DIVERGE, "content"),
-        ([FIFTH, *confirm(51, "n1", 5, 1), commit(53, "n2", 5, 2)], causes.UNREPLICATED, "late"),
-        ([*REPAIRED, boot(60, "n1", [[1, 3, 1]], term=2)], DIVERGE, "were back"),
-        ([boot(60, "n3", [[1, 1, 1]], term=2, vote="n2")], causes.NOT_ON_DISK, "entries 2 to 4"),
-        ([boot(60, "n3", LOG)], findings.VOTE_CHANGED, "restart"),
-        ([boot(60, "n1", [[3, 3, 1]], (2, 2), term=2)], DIVERGE, "after a snapshot"),
-        ([snapshot(50, "n3", 3, 1)], causes.BAD_SNAPSHOT, "wrong term"),
-        (
-            [{**boot(60, "n3", LOG, term=2, vote="n2"), "identity": 77}],
-            causes.NOT_ON_DISK,
-            "new identity",
-        ),
-        ([boot(60, "n3", [], (4, 1), term=2, vote="n2")], causes.BAD_SNAPSHOT, "wrong term"),
-        (
-            [{**append(50, "n3", 4, 2, 0, 4)[1], "from": "n1", "term": 1}, commit(52, "n3", 4, 2)],
-            DIVERGE,
-            "earlier term",
-        ),
-        ([vote(50, "n3", 3, "n2")], findings.VOTE_CHANGED, "must clear"),
-        (append(50, "n1", 3, 1, 0), DIVERGE, "wrong term for the entry"),
-        (append(50, "n1", 1, 1, 0, 5), DIVERGE, "had not reached"),
-        ([{**append(50, "n1", 1, 1, 0)[0], "term": 1}], causes.CHANGED_MESSAGE, "another term"),
-        (
-            [
-                apply(50, "n2", 1),
-                *({**apply(48 + it, "n2", it), "term": 2} for it in (3, 4)),
-                *REPAIRED,
-                *append(53, "n1", 4, 2, 0, 4),
-                commit(55, "n1", 4, 2),
-                {**apply(56, "n1", 4, "s1"), "term": 2},
-            ],
-            STATES,
-            "skipped",
-        ),
-        ([*CHANGED], causes.CHANGED_MESSAGE, "commit 9 instead of 0"),
-        (
-            [config(3, "n2", 0, *NODES), config(47, "n2", 5, "n2"), FIFTH],
-            causes.UNSAFE_CHANGE,
-            "several",
-        ),
-        ([apply(50, "n3", 9)], STATES, "not committed"),
-        ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]], [5])], DIVERGE, "its log twice"),
-        ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]])], DIVERGE, "removed entries from its own"),
-        ([{**confirm(50, "n3", 4)[it], "round": 9} for it in (0, 1)], causes.OLD_LEADER, "round 9"),
-        ([*append(50, "n3", 4, 2, 0), *reject(52, 4, 0)], DIVERGE, "removed entries that agreed"),
-        (
-            [boot(48, "n3", LOG, term=2, vote="n2"), *append(50, "n3", 4, 2, 0), *reject(52, 4, 0)],
-            DIVERGE,
-            "That is its commit index",
-        ),
-        ([*append(50, "n3", 4, 2, 0, 4), commit(52, "n3", 4, 1)], DIVERGE, "the wrong index"),
-        (
-            [config(3, "n2", 0, *NODES), config(47, "n2", 4, *NODES)],
-            causes.UNSAFE_CHANGE,
-            "own entry",
-        ),
-        (
-            [boot(60, "n3", LOG, term=2, vote="n2"), role(61, "n3", "follower", 1)],
-            findings.TERM_WENT_BACK,
-            "read from its disk",
-        ),
-        (
-            [FIFTH, *append(51, "n3", 4, 2, 1), *confirm(53, "n3", 4), commit(55, "n2", 5, 2)],
-            causes.UNREPLICATED,
-            "only been sent the entry. The commit followed an answer of n3",
-        ),
-    ],
-    ids=lambda it: it if isinstance(it, str) else "",
-)
-def test_the_rule_that_a_step_breaks(
-    lines: list[Line], cause: str, word: str, tmp_path: Path
-) -> None:
-    found = diagnosed(tmp_path, [*FORKED, *lines])
-    assert found is not None
-    assert (found.id, word in found.words) == (cause, True), found.words
+def ask(last: int, last_term: int) -> list[Line]:
+    """n1 asks n3 for its vote in term 3."""
+    fields = {"last": last, "last_term": last_term, "pre": False, "transfer": False}
+    return [THIRD, vote(51, "n1", 3, "n1"), *message(52, "n1", "n3", "vote", term=3, **fields)]
+
+
+def piece(t: int, index: int, last_term: int) -> list[Line]:
+    fields = {"index": index, "last_term": last_term, "offset": 0, "bytes": 9, "done": True}
+    return message(t, "n2", "n1", "snapshot", term=2, **fields)
+
+
+STEPS: list[tuple[list[Line], str]] = [
+    ([*append(50, "n1", 1, 1, 0, 4), commit(52, "n1", 3, 1)], "commit-matched"),
+    ([*append(50, "n1", 3, 2, 0, 4), commit(52, "n1", 3, 1)], "commit-matched"),
+    ([*append(50, "n3", 4, 2, 0, 2), commit(52, "n3", 4, 2)], "commit-matched"),
+    (
+        [*message(50, "n2", "n1", "read-ok", id=1, index=4), commit(52, "n1", 3, 1)],
+        "commit-matched",
+    ),
+    ([*message(50, "n2", "n1", "transfer", term=2), commit(52, "n1", 3, 1)], "commit-matched"),
+    ([boot(50, "n1", [[1, 3, 1]], term=2), commit(52, "n1", 3, 1)], "commit-matched"),
+    ([*append(50, "n1", 1, 1, 0), *confirm(52, "n1", 3)], "confirm-matched"),
+    ([*append(50, "n1", 1, 1, 1), *confirm(52, "n1", 2)], "replace-conflicts"),
+    ([*append(50, "n1", 3, 2, 1), durable(52, "n1", 4, [[4, 4, 2]])], "log-matching"),
+    ([*append(50, "n3", 4, 2, 1), *confirm(52, "n3", 5)], "confirm-saved"),
+    ([snapshot(50, "n3", 3, 2), durable(51, "n3", 4, [])], "keep-matched"),
+    ([*append(50, "n1", 1, 1, 3), durable(52, "n1", 2, [[2, 4, 2]], [3])], "log-matching"),
+    ([FIFTH, *confirm(51, "n1", 5, 1), commit(53, "n2", 5, 2)], "commit-quorum old-term"),
+    ([*REPAIRED, boot(60, "n1", [[1, 3, 1]], term=2)], "same-log"),
+    ([boot(60, "n3", [[1, 1, 1]], term=2, vote="n2")], "durable-log"),
+    ([boot(60, "n3", LOG)], "durable-vote"),
+    ([boot(60, "n1", [[3, 3, 1]], (2, 2), term=2)], "same-log"),
+    ([snapshot(50, "n3", 3, 1)], "snapshot-term"),
+    ([{**boot(60, "n3", LOG, term=2, vote="n2"), "identity": 77}], "durable-identity"),
+    ([boot(60, "n3", [], (4, 1), term=2, vote="n2")], "snapshot-term"),
+    (
+        [{**append(50, "n3", 4, 2, 0, 4)[1], "from": "n1", "term": 1}, commit(52, "n3", 4, 2)],
+        "commit-matched",
+    ),
+    ([vote(50, "n3", 3, "n2")], "vote-on-request"),
+    (append(50, "n1", 3, 1, 0), "send-own-log"),
+    (append(50, "n1", 1, 1, 0, 5), "send-own-log"),
+    ([{**append(50, "n1", 1, 1, 0)[0], "term": 1}], "send-own-term"),
+    (
+        [
+            apply(50, "n2", 1),
+            *({**apply(48 + it, "n2", it), "term": 2} for it in (3, 4)),
+            *REPAIRED,
+            *append(53, "n1", 4, 2, 0, 4),
+            commit(55, "n1", 4, 2),
+            {**apply(56, "n1", 4, "s1"), "term": 2},
+        ],
+        "same-state other-index events events",
+    ),
+    ([*CHANGED], "intact-message"),
+    ([config(3, "n2", 0, *NODES), config(47, "n2", 5, "n2"), FIFTH], "one-change"),
+    ([apply(50, "n3", 9)], "apply-in-order"),
+    ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]], [5])], "append-only"),
+    ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]])], "append-only"),
+    ([{**confirm(50, "n3", 4)[it], "round": 9} for it in (0, 1)], "echo-round"),
+    ([*append(50, "n3", 4, 2, 0), *reject(52, 4, 0)], "keep-matched"),
+    (
+        [boot(48, "n3", LOG, term=2, vote="n2"), *append(50, "n3", 4, 2, 0), *reject(52, 4, 0)],
+        "keep-matched",
+    ),
+    ([*append(50, "n3", 4, 2, 0, 4), commit(52, "n3", 4, 1)], "replace-conflicts"),
+    ([config(3, "n2", 0, *NODES), config(47, "n2", 4, *NODES)], "config-index"),
+    ([boot(60, "n3", LOG, term=2, vote="n2"), role(61, "n3", "follower", 1)], "term-grows"),
+    (
+        [FIFTH, *append(51, "n3", 4, 2, 1), *confirm(53, "n3", 4), commit(55, "n2", 5, 2)],
+        "commit-quorum sent",
+    ),
+    ([vote(50, "n3", 2, None)], "one-vote"),
+    (message(50, "n1", "n2", "vote-ok", term=2, pre=False), "save-vote"),
+    ([*ask(3, 1), vote(54, "n3", 3, "n1")], "up-to-date"),
+    (ask(3, 2), "send-own-log"),
+    ([role(50, "n2", "leader", 3)], "step-down"),
+    ([{**reject(50, 0, 0)[1], "term": 3}, *append(52, "n3", 4, 2, 0)], "step-down"),
+    ([THIRD, role(55, "n1", "leader", 3)], "election-quorum"),
+    (
+        [
+            THIRD,
+            *message(51, "n3", "n1", "vote-no", term=3, pre=False),
+            role(55, "n1", "leader", 3),
+        ],
+        "election-quorum refused",
+    ),
+    ([FIFTH, commit(51, "n2", 5, 2), role(55, "n1", "leader", 3)], "commit-quorum quorum"),
+    ([config(50, "n1", 3, "n1"), role(51, "n1", "leader", 2)], "one-leader"),
+    ([commit(50, "n2", 3, 2)], "commit-grows"),
+    ([FIFTH, *elected(60, "n2", 3, "n3"), commit(70, "n2", 5, 2)], "commit-own-term"),
+    ([FIFTH, ack(51, "n2", 5, 2)], "commit-first"),
+    (
+        [
+            *append(50, "n1", 1, 1, 1),
+            *message(52, "n1", "n2", "append-no", term=2, prev=1, index=1),
+        ],
+        "accept-append",
+    ),
+    ([role(49, "n1", "follower", 3), *REPAIRED], "reject-old-term"),
+    ([*piece(50, 3, 2), commit(52, "n1", 3, 1)], "replace-conflicts"),
+    (piece(50, 3, 1), "snapshot-term"),
+    ([durable(50, "n3", 6, [[6, 6, 2]])], "no-gaps"),
+    ([{**FIFTH, "log": [[5, 5, 2], [5, 5, 2]]}], "log-matching"),
+    ([boot(60, "n3", LOG, term=1)], "durable-term"),
+    ([snapshot(50, "n2", 4, 2), snapshot(51, "n2", 3, 2)], "newest-snapshot"),
+    (
+        [
+            FIRST_CONFIG,
+            *elected(60, "n2", 3, "n3"),
+            config(70, "n2", 5, "n2", "n3"),
+            durable(71, "n2", 5, [[5, 5, 3]]),
+        ],
+        "change-own-term",
+    ),
+    (
+        [
+            {**apply(50, "n2", 4), "term": 2},
+            boot(60, "n3", [], (4, 2), term=2, vote="n2", state="s0"),
+        ],
+        "snapshot-state other-index",
+    ),
+]
+
+
+@pytest.mark.parametrize(("lines", "expected"), STEPS, ids=label)
+def test_the_rule_that_a_step_breaks(lines: list[Line], expected: str, tmp_path: Path) -> None:
+    assert_breach(diagnosed(tmp_path, [*FORKED, *lines]), expected)
+
+
+def test_a_cause_has_the_lines_up_to_the_step(tmp_path: Path) -> None:
+    lines = [*message(50, "n2", "n1", "read-ok", id=1, index=4), commit(51, "n1", 3, 1)]
+    found = diagnosed(tmp_path, [*FORKED, *lines, apply(51, "n1", 3)])
+    assert found is not None and [line for _, line in found.lines[-2:]] == lines[1:]
+    cause = found.cause()
+    assert (cause.id, cause.node, cause.at_ns) == (causes.LOGS_DIVERGE, "n1", 51)
+    assert found.rule.text in cause.words and "read-ok from n2 (id 1, index 4)" in cause.words
 
 
 def test_a_configuration_that_outlives_its_entry(tmp_path: Path) -> None:
@@ -167,22 +206,15 @@ def test_a_configuration_that_outlives_its_entry(tmp_path: Path) -> None:
         apply(45, "n1", 2),
     ]
     lines = [it for it in lines if it["e"] != "message"]
-    found = diagnosed(tmp_path, lines)
-    assert found is not None
-    assert found.id == findings.DIFFERENT_VOTERS_AT_ONE_INDEX and "removed" in found.words
+    assert_breach(diagnosed(tmp_path, lines), "last-config removed")
     assert diagnosed(tmp_path, [*lines, config(40, "n1", 1, *NODES)]) is None
 
 
-@pytest.mark.parametrize(
-    ("used", "word"),
-    [
-        ([1, NODES], "outdated configuration"),
-        ([2, NODES], "voters of a configuration changed"),
-        ([0, NODES], "did not get the configuration"),
-        ([2, NODES[:2]], None),
-    ],
-)
-def test_the_configuration_in_a_snapshot(used: object, word: str | None, tmp_path: Path) -> None:
+CONFIGS = [*(([it, NODES], "last-config snapshot") for it in range(3)), ([2, NODES[:2]], "")]
+
+
+@pytest.mark.parametrize(("used", "expected"), CONFIGS)
+def test_the_configuration_in_a_snapshot(used: object, expected: str, tmp_path: Path) -> None:
     lines = [*BOOTS, *elected(10, "n1", 1, "n2")]
     for index, voters in enumerate((NODES, NODES[:2]), 1):
         lines += [config(20 * index, "n1", index, *voters)]
@@ -190,7 +222,7 @@ def test_the_configuration_in_a_snapshot(used: object, word: str | None, tmp_pat
         lines += [commit(20 * index + 2, "n1", index, 1)]
     lines += [{**boot(60, "n2", [], (2, 1), term=1, vote="n1"), "config": used}]
     found = diagnosed(tmp_path, [it for it in lines if it["e"] != "message"])
-    assert found is None if word is None else found is not None and word in found.words, found
+    assert_breach(found, expected)
 
 
 @pytest.mark.parametrize("everywhere", [False, True])
@@ -202,15 +234,14 @@ def test_an_event_is_named_only_if_it_is_rare(tmp_path: Path, *, everywhere: boo
     lines += [{**asked, "t": t - 1} for t in (times if everywhere else times[-1:])]
     lines += [line for t in times for line in append(t + 5, "n3", 4, 2, 0, 4)[:1]]
     found = diagnosed(tmp_path, [*FORKED, *lines])
-    assert found is not None and "had not reached" in found.words
-    assert ("Just before, n2 had begun to transfer" in found.words) is not everywhere
+    assert_breach(found, "send-own-log" if everywhere else "send-own-log transfer")
 
 
 def test_the_clock_error_can_explain_a_missing_vote(tmp_path: Path) -> None:
     lines = [*BOOTS, role(100, "n1", "leader", 1), vote(130, "n2", 1, "n1")]
     assert diagnosed(tmp_path, lines, error_ns=20) is None
     found = diagnosed(tmp_path, lines, error_ns=10)
-    assert found is not None and found.id == findings.LEADER_WITHOUT_A_MAJORITY
+    assert_breach(found, "election-quorum")
 
 
 EARLY = [*FORKED, FIFTH, commit(5 * SECOND, "n2", 5, 2)]
@@ -272,12 +303,13 @@ def test_a_crash_names_the_function_and_the_message(tmp_path: Path) -> None:
     )
     record = replace(run_of(tmp_path, [*FORKED, *append(50, "n1", 7, 2, 0)]), logs={"n1": log})
     crash = Anomaly(
-        findings.SERVER_CRASHED, "n1 crashed.", steps=("IndexError: out of range",), at_ns=51
+        findings.SERVER_CRASHED, "", nodes=("n1",), steps=("IndexError: out of range",), at_ns=51
     )
     found = diagnose(record, crash)
     assert found is not None and found.id == findings.SERVER_CRASHED
     assert all(
-        it in found.words for it in ("term (log.py)", "entries[index]", "were handle", "prev 7")
+        it in found.words
+        for it in ("term (log.py)", "entries[index]", "handle (node.py)", "prev 7")
     )
 
 
@@ -286,10 +318,10 @@ def test_a_crash_names_what_had_just_happened_and_an_id(tmp_path: Path) -> None:
         *message(50, "n3", "n2", "forward", id=4711, sum="abcd0123"),
         role(52, "n2", "follower", 2),
     ]
-    crash = Anomaly(findings.SERVER_CRASHED, "n2 crashed.", steps=("KeyError: 4711",), at_ns=53)
-    found = diagnose(run_of(tmp_path, [*FORKED, *lines]), crash)
-    assert found is not None and "stepped down" in found.words
-    assert "4711 is the id of a forwarded write from n3" in found.words
+    crash = Anomaly(findings.SERVER_CRASHED, "", nodes=("n2",), steps=("KeyError: 4711",), at_ns=53)
+    found = first_breach(run_of(tmp_path, [*FORKED, *lines]), crash)
+    assert_breach(found, "keep-running events")
+    assert found is not None and 4711 in [line.get("id") for _, line in found.lines]
 
 
 def test_a_crash_in_the_standard_library_names_the_servers_own_function(tmp_path: Path) -> None:
@@ -306,10 +338,10 @@ def test_a_crash_in_the_standard_library_names_the_servers_own_function(tmp_path
         "result": None,
     }
     record = replace(run_of(tmp_path, [*FORKED, asked]), logs={"n1": log})
-    crash = Anomaly(findings.SERVER_CRASHED, "n1 crashed.", steps=("Error: x",), at_ns=51)
+    crash = Anomaly(findings.SERVER_CRASHED, "", nodes=("n1",), steps=("Error: x",), at_ns=51)
     found = diagnose(record, crash)
     assert found is not None and "in compact (node.py)" in found.words
-    assert "handling the request “compact”" in found.words
+    assert "request compact" in found.words
 
 
 @pytest.mark.parametrize("starts", [False, True])
@@ -318,14 +350,11 @@ def test_a_crash_during_a_long_fault_is_no_failed_start(tmp_path: Path, *, start
     again = [boot(3 * SECOND, "n1", [[1, 3, 1]], term=2)] * starts
     faults = (fault("C1", "churn", 1, 4, "", nodes=NODES),)
     record = replace(run_of(tmp_path, [*FORKED, *again]), logs={"n1": log}, faults=faults)
-    crash = Anomaly(findings.SERVER_CRASHED, "n1 crashed.", steps=("Error: x",), at_ns=2 * SECOND)
+    crash = Anomaly(
+        findings.SERVER_CRASHED, "", nodes=("n1",), steps=("Error: x",), at_ns=2 * SECOND
+    )
     found = diagnose(record, crash)
-    assert found is not None and ("failed at its start" in found.words) is not starts
-
-
-def test_a_save_with_indexes_out_of_order(tmp_path: Path) -> None:
-    found = diagnosed(tmp_path, [*FORKED, {**FIFTH, "log": [[5, 5, 2], [5, 5, 2]]}])
-    assert found is not None and "entry 5 directly after entry 5" in found.words
+    assert found is not None and (found.id == causes.EXITS) is not starts
 
 
 def test_different_voters_show_the_index_of_each_configuration(tmp_path: Path) -> None:
@@ -344,22 +373,29 @@ def read_index(asked: int, given: int, index: int) -> list[Line]:
     ]
 
 
-@pytest.mark.parametrize(
-    ("lines", "cause", "word"),
-    [
-        ([], causes.LAGGING_FOLLOWER, "without a read index"),
-        (read_index(61, 63, 4), causes.LAGGING_FOLLOWER, "before it had applied"),
-        (read_index(61, 63, 1), causes.OLD_READ_INDEX, "below its own commit index"),
-        (read_index(43, 63, 1), causes.OLD_READ_INDEX, "requested before the read"),
-    ],
-    ids=lambda it: it if isinstance(it, str) else "",
-)
+OLD_READS: list[tuple[list[Line], str]] = [
+    ([], "await-read-index"),
+    (read_index(61, 63, 4), "await-read-index"),
+    (read_index(61, 63, 1), "fresh-read-index"),
+    (read_index(43, 63, 1), "fresh-read-index"),
+    ([role(50, "n2", "follower", 2), *read_index(61, 63, 1)], "read-quorum no-leader"),
+    (elected(50, "n3", 3, "n1"), "read-quorum unconfirmed"),
+    (
+        [
+            *elected(50, "n3", 3, "n1"),
+            *message(62, "n1", "n3", "append-ok", term=3, index=1, round=1),
+        ],
+        "read-own-term",
+    ),
+]
+
+
+@pytest.mark.parametrize(("lines", "expected"), OLD_READS, ids=label)
 def test_the_step_that_an_old_read_skipped(
-    lines: list[Line], cause: str, word: str, tmp_path: Path
+    lines: list[Line], expected: str, tmp_path: Path
 ) -> None:
     write = Operation(0, 1, Call("write", "k", 1), Outcome.OK, 30, 50, node="n2", position=4)
     read = Operation(2, 2, Call("read", "k"), Outcome.OK, 60, 70, node="n3", position=1)
     record = replace(run_of(tmp_path, [*FORKED, *lines]), history=History((write, read)))
-    found = diagnose(record, Anomaly(findings.STALE_READ, "", (0, 2), 2, key="k", at_ns=70))
-    assert found is not None
-    assert (found.id, word in found.words) == (cause, True), found.words
+    found = first_breach(record, Anomaly(findings.STALE_READ, "", (0, 2), 2, key="k", at_ns=70))
+    assert_breach(found, expected)

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.checker.diagnosis.diagnose import diagnose
+from harness.checker.diagnosis.diagnose import first_breach
 from harness.core import findings
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
-from tests.unit.check.diagnoses import LOSS, run_of
+from tests.unit.check.diagnoses import LOSS, assert_breach, label, run_of
 from tests.unit.check.forked import FORKED
-from tests.unit.check.lines import Line, boot, durable, snapshot
+from tests.unit.check.lines import Line, boot, durable, snapshot, vote
 from tests.unit.reports.records import fault
 
 
@@ -49,66 +49,67 @@ REMOVED = [NEXT, SNAPSHOT, change("remove", "log-1"), snapshot(0, "n2", 4, 2)]
 UNSYNCED = [change("append", "log-1", 30), NEXT, entry(6)]
 TORN = change("append", "log-1", 30)
 RESET = [*write("log-1", 30), snapshot(0, "n2", 5, 2), durable(0, "n2", 6, [])]
-NO_MISTAKE = "No fault had damaged"
 
 
-@pytest.mark.parametrize(
-    ("lines", "error", "words"),
-    [
-        (REMOVED, "the log has a gap", "removed log-1 with the entries up to 5"),
-        (REMOVED[:3], "the log has a gap", NO_MISTAKE),  # The snapshot may cover them.
-        ([change("remove", "log-1")], "the log has a gap", "before the snapshot"),
-        (
-            [restart(5), change("truncate", "log-1", 12)],
-            "log-1 is short",
-            "data that it had synced",
-        ),
-        (UNSYNCED, "log-1 ends early", "never synced them. Then it had created log-2"),
-        ([change("create", "log-1", 10)], "no entries", "name of one that it still has"),
-        ([change("create", "log-0", 10)], "log-1 is wrong", "sorts before"),
-        (
-            [NEXT, change("remove", "log-2"), snapshot(0, "n2", 4, 2)],
-            "a log is missing",
-            "out of order",
-        ),
-        ([change("create", "snap-4"), change("append", "snap-4", 9)], "snap-4", "in place"),
-        ([], "/data/log-2.part is damaged", "had not finished creating"),
-        ([TORN], "log-1: wrong length at byte 20", "takes the torn tail"),
-        ([TORN], "log-1: entry 9 follows 5 at byte 20", "cannot read"),
-        (
-            [TORN, restart(5), *write("log-1", 35), entry(6)],
-            "log-1, offset 20: bad CRC",
-            "without removing",
-        ),
-        (
-            [TORN, restart(5), change("truncate", "log-1", 20), *write("log-1", 35), entry(6)],
-            "log-1: damaged at byte 20",
-            "where it had cut",
-        ),
-        ([*RESET, *write("log-1", 40), entry(6)], "log-1 at byte 30", "when it installed"),
-        ([TORN], "log-1: damaged at byte 12", "in which it appended entry 5"),
-        ([TORN], "log-1: damaged", "middle of a save, and had appended to log-1"),
-    ],
-    ids=lambda it: it if isinstance(it, str) else "",
-)
+STARTS: list[tuple[list[Line], str, str]] = [
+    (REMOVED, "the log has a gap", "recover destroyed"),
+    (REMOVED[:3], "the log has a gap", "recover files"),
+    ([change("remove", "log-1")], "the log has a gap", "recover destroyed"),
+    ([restart(5), change("truncate", "log-1", 12)], "log-1 is short", "recover destroyed"),
+    (UNSYNCED, "log-1 ends early", "recover unsynced"),
+    ([change("create", "log-1", 10)], "no entries", "recover destroyed"),
+    ([change("create", "log-0", 10)], "log-1 is wrong", "recover files"),
+    (
+        [NEXT, change("remove", "log-2"), snapshot(0, "n2", 4, 2)],
+        "a log is missing",
+        "recover files",
+    ),
+    ([change("create", "snap-4"), change("append", "snap-4", 9)], "snap-4", "recover files"),
+    ([], "/data/log-2.part is damaged", "recover files"),
+    ([TORN], "log-1: wrong length at byte 20", "recover torn tail"),
+    ([TORN], "log-1: entry 9 follows 5 at byte 20", "recover torn tail"),
+    (
+        [TORN, restart(5), *write("log-1", 35), entry(6)],
+        "log-1, offset 20: bad CRC",
+        "recover torn buried",
+    ),
+    (
+        [TORN, restart(5), change("truncate", "log-1", 20), *write("log-1", 35), entry(6)],
+        "log-1: damaged at byte 20",
+        "recover saved tail cut after",
+    ),
+    ([*RESET, *write("log-1", 40), entry(6)], "log-1 at byte 30", "recover saved tail after"),
+    ([TORN], "log-1: damaged at byte 12", "recover saved"),
+    ([TORN], "log-1: damaged", "recover files"),
+]
+
+
+@pytest.mark.parametrize(("lines", "error", "expected"), STARTS, ids=label)
 def test_why_a_server_does_not_start(
-    lines: list[Line], error: str, words: str, tmp_path: Path
+    lines: list[Line], error: str, expected: str, tmp_path: Path
 ) -> None:
-    failed = Anomaly(findings.DOES_NOT_START_AGAIN, "n2 fails", steps=(error,), at_ns=9 * SECOND)
-    found = diagnose(run(tmp_path, lines), failed)
-    assert found is not None and words in found.words, found
+    failed = Anomaly(
+        findings.DOES_NOT_START_AGAIN, "", steps=(error,), at_ns=9 * SECOND, nodes=("n2",)
+    )
+    assert_breach(first_breach(run(tmp_path, lines), failed), expected)
 
 
 @pytest.mark.parametrize(
-    ("lines", "kind", "words"),
+    ("lines", "kind", "expected"),
     [
-        ([*REMOVED, restart(4, 4)], "kill", "removes a file"),
-        ([*UNSYNCED, restart(5)], "power", "does not sync"),
-        ([*UNSYNCED, restart(5)], "kill", ""),  # A kill loses no data that was written.
+        ([*REMOVED, restart(4, 4)], "kill", "durable-log destroyed"),
+        ([*UNSYNCED, restart(5)], "power", "durable-log unsynced"),
+        ([*UNSYNCED, restart(5)], "kill", "durable-log"),  # A kill loses no data that was written.
+        ([restart(4)], "kill", "durable-log unread"),
+        ([TORN, restart(6), restart(5)], "power", "durable-log found"),
+        ([TORN, {**restart(5), "term": 3}, restart(5)], "power", "durable-term found"),
+        (
+            [vote(0, "n2", 3, None), *REMOVED[:3], snapshot(0, "n2", 5, 2), restart(5, 5)],
+            "kill",
+            "durable-term removed",
+        ),
     ],
-    ids=lambda it: it if isinstance(it, str) else "",
+    ids=label,
 )
-def test_why_entries_are_gone(lines: list[Line], kind: str, words: str, tmp_path: Path) -> None:
-    found = diagnose(run(tmp_path, lines, kind), LOSS)
-    assert found is not None and "were gone after a restart" in found.words
-    assert words in found.words and ("The server" in found.words) is bool(words)
+def test_why_data_is_gone(lines: list[Line], kind: str, expected: str, tmp_path: Path) -> None:
+    assert_breach(first_breach(run(tmp_path, lines, kind), LOSS), expected)

@@ -169,7 +169,7 @@ def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
         seed=1,
         out=tmp_path,
     )
-    assert "gone after a restart" in " ".join(result.story.split())
+    assert "durable-log" in result.story
     assert result.folder is not None
     without_traces = build(replace(load_run(result.folder), traces={}))
     assert "lost when all nodes were powered off" in without_traces.causes[0]
