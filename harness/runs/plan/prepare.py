@@ -9,11 +9,7 @@ from functools import cached_property
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import Plan, RunSpec
-from harness.core.protocols import (
-    Client,
-    Nemesis,
-    Workload,
-)
+from harness.core.protocols import Client, Nemesis, Workload
 from harness.core.run import RunRecord
 from harness.engine import PreparedRun
 from harness.engine.failovers import as_it_happened
@@ -21,9 +17,7 @@ from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
 from harness.runs.plan.plugins import variant_of
-from harness.runs.plan.requirements import (
-    program_versions,
-)
+from harness.runs.plan.requirements import program_versions
 from harness.runs.plan.schedule import can_plan, make_nemeses, make_schedule
 from harness.runs.plan.system import MakeClient, System
 from harness.runs.plan.workload import make_workload, workload_kind

@@ -8,11 +8,7 @@ from importlib.util import find_spec
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import BringsPrograms, HasFolders, Program, programs_of
-from harness.core.protocols import (
-    AcceptsExternalContainers,
-    ExternalContainers,
-    Target,
-)
+from harness.core.protocols import AcceptsExternalContainers, ExternalContainers, Target
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop, Simulable
 from harness.runs.plan import plugins

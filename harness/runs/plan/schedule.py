@@ -8,9 +8,7 @@ from dataclasses import replace
 from harness.core.errors import UsageError, unknown
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
-from harness.core.protocols import (
-    Nemesis,
-)
+from harness.core.protocols import Nemesis
 from harness.core.rng import derive
 from harness.core.units import SECOND
 from harness.nemesis.combined import combined

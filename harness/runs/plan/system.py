@@ -46,18 +46,9 @@ from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import Conflict
 from harness.runs.plan.hosting import Hosting, Servers
 from harness.runs.plan.plugins import variant_of
-from harness.runs.plan.requirements import (
-    Picked,
-    as_asked,
-    check_programs,
-    pick_runtime,
-)
+from harness.runs.plan.requirements import Picked, as_asked, check_programs, pick_runtime
 from harness.runs.plan.system_name import system_name
-from harness.runs.plan.transaction_options import (
-    check_isolation,
-    isolation_notes,
-    levels,
-)
+from harness.runs.plan.transaction_options import check_isolation, isolation_notes, levels
 from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.user_client import is_sql_client
@@ -240,7 +231,8 @@ class System(Hosting):
         """What was chosen automatically, and why."""
         spec, runtime = self.spec, self.runtime
         yield f"runtime {self.picked.why}"
-        if "target" in spec.given and not self.promise and plugins.is_known_system(spec.target):
+        is_name = "target" in spec.given and (self.caller or self.urls)
+        if is_name and plugins.is_known_system(spec.target):
             yield f"target {spec.target} is only a name here: its client and servers are not used"
         yield from isolation_notes(spec)
         if isinstance(runtime, OnOtherMachines):

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.core.errors import UsageError
-from harness.core.isolation import (
-    REPEATABLE_READ,
-    SERIALIZABLE,
-    STRICT_SERIALIZABLE,
-)
+from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.plan import RunSpec
 from harness.core.protocols import Target
 from harness.core.transactions import TRANSACTION_MODELS

@@ -7,12 +7,7 @@ from typing import Any
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
-from harness.core.protocols import (
-    HasFunctions,
-    Target,
-    Workload,
-    WorkloadOptions,
-)
+from harness.core.protocols import HasFunctions, Target, Workload, WorkloadOptions
 from harness.core.rng import derive
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan import plugins
