@@ -15,6 +15,7 @@ class Example:
     """Finds ids that were given out more than once."""
 
     name = "example"
+    description = "No id is given out twice."
     findings = (Finding("same id", Severity.WRONG, "gave out one id twice"),)
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002

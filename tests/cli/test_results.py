@@ -28,9 +28,11 @@ def test_an_inconclusive_run_has_not_passed(tmp_path: Path) -> None:
 
 def test_check_loads_the_plug_ins_of_the_run(tmp_path: Path) -> None:
     assert command("new", "checker", "mine", cwd=tmp_path).returncode == 0
-    assert command("new", "workload", "work", cwd=tmp_path).returncode == 0
-    path = tmp_path / "work.py"
-    path.write_text(path.read_text().replace("checkers = (", 'checkers = ("mine", '))
+    (tmp_path / "work.py").write_text(
+        "from harness.workloads.unique_ids import UniqueIds\n"
+        "class Work(UniqueIds):\n"
+        "    name, checkers = 'work', ('mine',)\n"
+    )
     plugins = ("--plugin", "mine.py", "--plugin", "work.py", "--workload", "work")
     made = command(*SIMULATED, *plugins, "--nemesis", "none", "--json", cwd=tmp_path)
     assert "mine" in last_json(made)["checkers"], made.stderr

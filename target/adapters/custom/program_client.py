@@ -105,6 +105,8 @@ class ProgramClient:
     async def _raise_exit(self, process: asyncio.subprocess.Process) -> Any:
         assert process.stderr is not None
         lines = (await process.stderr.read()).decode(errors="replace").strip().splitlines()
+        # A kill would reap the ended process before asyncio does, which then prints a warning.
+        await asyncio.wait_for(process.wait(), 1)
         raise ValueError(f"the client ended: {lines[-1] if lines else 'no error output'}")
 
     def _answered(self, call: Call, answer: Any) -> Completion:

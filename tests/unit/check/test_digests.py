@@ -128,3 +128,11 @@ def test_one_addition_stands_for_all_earlier_ones():
     assert anomaly.steps[0].endswith(
         "The 100 additions that were acknowledged until then add up to 200."
     )
+
+
+@pytest.mark.parametrize(("model", "kind"), [("set", "lost element"), ("counter", "lost addition")])
+def test_the_model_decides_what_an_empty_object_has_lost(model, kind):
+    add = Operation(0, 0, Call("add", "k", 1), Outcome.OK, 0, 1)
+    read = Operation(1, 1, Call("read", "k"), Outcome.OK, 2, 3)
+    results = endings.checked(loss_checks(model), History([add, read]), None, Limits())
+    assert [it.kind for result in results for it in result.anomalies] == [kind]
