@@ -20,7 +20,11 @@ def imported(path: Path) -> Iterator[str]:
     Imports that are only needed for type annotations are left out.
     """
     tree = ast.parse(path.read_text())
-    tree.body = [it for it in tree.body if not ast.unparse(it).startswith("if TYPE_CHECKING:")]
+    tree.body = [
+        it
+        for it in tree.body
+        if not (isinstance(it, ast.If) and ast.unparse(it.test) == "TYPE_CHECKING")
+    ]
     for node in ast.walk(tree):
         match node:
             case ast.Import(names=names):
@@ -60,7 +64,8 @@ def importers(library: str) -> list[Path]:
         path.relative_to(ROOT)
         for folder in ("harness", "nemesis", "workloads", "target", "reports")
         for path in (ROOT / folder).rglob("*.py")
-        if any(name.split(".")[0] == library for name in imported(path))
+        if library in path.read_text()
+        and any(name.split(".")[0] == library for name in imported(path))
     ]
 
 
