@@ -11,14 +11,10 @@ from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.file_mistakes import losses, rejected
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import STEP_NS, Breach, Hint, Rules, hint
-from harness.checker.explain.disk_faults import (
-    before_start,
-    destroyed_before,
-    fault_words,
-)
+from harness.checker.explain.disk_faults import before_start, destroyed_before, fault_words
 from harness.checker.explain.doubts import exits
 from harness.core.run import RunRecord
-from harness.traces.reader import merged
+from harness.traces.reader import TraceDamage, merged
 from harness.traces.shapes import Fields
 
 QUOTED = 160
@@ -60,9 +56,13 @@ class Exits(Rules):
         if until - last <= STEP_NS or not before_start(self.record, node.name, last, until):
             return False
         record = self.record
-        lines = merged({node.name: record.traces[node.name]}, clocks=record.machine_clocks)
+        own = {name: it for name, it in record.traces.items() if name == node.name}
+        lines = merged(own, clocks=record.machine_clocks)
         boots = (it.t - record.origin_ns for it in lines if it.e == "boot")
-        booted = next((it for it in boots if it > until), None)
+        try:
+            booted = next((it for it in boots if it > until), None)
+        except (TraceDamage, OSError):
+            return False  # The rest of the trace may have had a start.
         return (
             booted is None
             or any(until < t < booted and name == node.name for t, name in exits(record))

@@ -152,6 +152,7 @@ STEPS: list[tuple[list[Line], str]] = [
     ),
     ([role(49, "n1", "follower", 3), *REPAIRED], "reject-old-term"),
     ([*piece(50, 3, 2), commit(52, "n1", 3, 1)], "replace-conflicts"),
+    ([apply(48, "n1", 1), *piece(50, 1, 1), apply(52, "n1", 1)], "apply-in-order"),
     (piece(50, 3, 1), "snapshot-term"),
     ([durable(50, "n3", 6, [[6, 6, 2]])], "no-gaps"),
     ([{**FIFTH, "log": [[5, 5, 2], [5, 5, 2]]}], "log-matching"),
@@ -355,6 +356,14 @@ def test_a_crash_during_a_long_fault_is_no_failed_start(tmp_path: Path, *, start
     )
     found = diagnose(record, crash)
     assert found is not None and (found.id == causes.EXITS) is not starts
+
+
+def test_damage_long_after_a_crash_does_not_hide_its_cause(tmp_path: Path) -> None:
+    record = run_of(tmp_path, [*FORKED, *(role(it * SECOND, "n1", "follower", 2) for it in (5, 6))])
+    record.traces["n1"].write_text(record.traces["n1"].read_text() + "garbage\n")
+    faults = (fault("C1", "churn", 1, 4, "", nodes=NODES),)
+    crash = Anomaly(findings.SERVER_CRASHED, "", nodes=("n1",), at_ns=2 * SECOND)
+    assert_breach(first_breach(replace(record, faults=faults), crash), "keep-running events")
 
 
 def test_different_voters_show_the_index_of_each_configuration(tmp_path: Path) -> None:
