@@ -15,23 +15,21 @@ from itertools import chain, count, islice
 from random import Random
 
 from harness.core.faults import FaultStep
+from harness.core.protocols import Nemesis
 from harness.core.units import MILLISECOND, SECOND
-from harness.nemesis.planner import MOST_AT_ONCE, fault_time
+from harness.nemesis.planner import MOST_AT_ONCE, Story, fault_time
 from harness.nemesis.selectors import minority
 
-STOP_ALL = ("kill:all", "power:all", "pause:all")
+STOP_ALL = (Story.ALL_KILLED, Story.ALL_PAUSED)
 """Faults that stop all servers. Other faults have no effect at the same time."""
-
-WITH_FOLLOWERS = "partition:leader-minority"
-"""The leader keeps as many followers as possible, so that a quorum that is too small shows."""
 
 STORIES = (
     # A leader is cut off, keeps its clients, and returns.
-    (WITH_FOLLOWERS, "partition:leader", "pause:leader"),
+    (Story.LEADER_IN_MINORITY, Story.LEADER_CUT_OFF, Story.LEADER_PAUSED),
     # A leader dies, and returns with an old log.
-    ("kill:leader", "power:leader"),
+    (Story.LEADER_KILLED,),
     # The quorum is lost and regained.
-    (*STOP_ALL, "partition:all"),
+    (*STOP_ALL, Story.ALL_SEPARATED),
 )
 """The stories, the strongest first. Each uses the first of its faults that the user has allowed."""
 
@@ -50,14 +48,22 @@ def combined(
     plan: Planner,
     load_ns: int,
     nodes: int,
-    nemeses: Mapping[str, object] | None = None,  # noqa: ARG001
+    nemeses: Mapping[str, Nemesis],
 ) -> tuple[FaultStep, ...]:
     """The schedule of several nemeses. Each of them has at least one fault.
 
     ``variants`` has the name of each nemesis, and the variant that the user asked for.
     """
     alone = {name: plan(name, variant) for name, variant in variants.items()}
-    stories = list(_stories(variants, nodes))
+    allowed = {
+        (name, variant): story
+        for name in sorted(variants)
+        for variant, story in getattr(nemeses[name], "stories", {}).items()
+        if variants[name] in (None, variant) and variant in nemeses[name].variants
+        if story is not Story.LEADER_IN_MINORITY or minority(nodes) > 1
+    }
+    options = ([it for way in ways for it in allowed if allowed[it] is way] for ways in STORIES)
+    stories = [it[0] for it in options if it]
     first_ns, last_ns = fault_time(load_ns)
     # Twice as many periods as one nemesis has faults, so that two nemeses lose none of theirs.
     usual = min(2 * max(map(len, alone.values())), (last_ns - first_ns) // PERIOD_NS)
@@ -74,7 +80,9 @@ def combined(
 
     streams = {name: faults(name) for name in variants}
     groups = [[plan(*story)[0]] for story in stories]
-    stopping = {name for name, variant in variants.items() if f"{name}:{variant}" in STOP_ALL}
+    stopping = {
+        name for name, variant in variants.items() if allowed.get((name, variant)) in STOP_ALL
+    }
     for names in _turns(rng, sorted(variants), stopping, told, periods - len(stories)):
         groups.append([next(streams[name]) for name in names])
     period_ns = (last_ns - first_ns) // periods
@@ -84,15 +92,6 @@ def combined(
         for step in _in_period(rng, group, first_ns + number * period_ns, period_ns)
     )
     return tuple(_numbered(sorted(steps, key=lambda it: it.at_ns)))
-
-
-def _stories(variants: Mapping[str, str | None], nodes: int) -> Iterator[tuple[str, str]]:
-    for story in STORIES:
-        pairs = (
-            it.partition(":")[::2] for it in story if it != WITH_FOLLOWERS or minority(nodes) > 1
-        )
-        allowed = [(name, it) for name, it in pairs if variants.get(name, "") in (None, it)]
-        yield from allowed[:1]
 
 
 def _turns(

@@ -5,6 +5,7 @@ A kill may hit a paused server, because SIGKILL works on a stopped process too.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from random import Random
 
@@ -25,7 +26,7 @@ from harness.nemesis.faults import (
     state_of,
     until,
 )
-from harness.nemesis.planner import Draft, Family
+from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import DOWN, WHO, ServerFault, count_of, majority
 
 UNDO_LIMIT_S = 10.0
@@ -130,6 +131,7 @@ class Kill(Family):
     injection: type[Fault] = KillFault
     colour = "process"
     variants = WHO
+    stories: Mapping[str, Story] = {"leader": Story.LEADER_KILLED, "all": Story.ALL_KILLED}
 
     def turns(self, rng: Random, count: int, nodes: int, asked: str | None) -> tuple[str, ...]:
         return (asked,) * count if asked else super().turns(rng, count, nodes, asked)

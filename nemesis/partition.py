@@ -17,7 +17,7 @@ from harness.core.values import Value, freeze
 from harness.nemesis import shapes
 from harness.nemesis.faults import ASK_S, Times, read, serving, state_of, stop, until
 from harness.nemesis.links import if_used
-from harness.nemesis.planner import Draft, Family
+from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import (
     DOWN,
     PAUSED,
@@ -440,6 +440,11 @@ class Partition(Family):
     name = capability = colour = "partition"
     letter = "P"
     needs_traffic = True
+    stories: Mapping[str, Story] = {
+        "leader-minority": Story.LEADER_IN_MINORITY,
+        "leader": Story.LEADER_CUT_OFF,
+        "all": Story.ALL_SEPARATED,
+    }
     least_nodes = 2
     variants: Mapping[str, Variant] = {
         **SHAPES,

@@ -25,7 +25,7 @@ from harness.nemesis.faults import (
     until,
 )
 from harness.nemesis.kill import UNDO_LIMIT_S, Kill
-from harness.nemesis.planner import Draft
+from harness.nemesis.planner import Draft, Story
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
 
@@ -98,6 +98,7 @@ class Pause(Kill):
 
     name = capability = "pause"
     letter = "Z"
+    stories: Mapping[str, Story] = {"leader": Story.LEADER_PAUSED, "all": Story.ALL_PAUSED}
     variants: Mapping[str, Variant] = {
         **WHO,
         "rolling": Variant("one server after the other", by_name=True),

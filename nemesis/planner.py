@@ -11,6 +11,7 @@ import random
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from functools import partial
 
 from harness.core.errors import UsageError
@@ -35,6 +36,19 @@ answers too few requests to show its bugs.
 """
 _UNDO_NS = SECOND
 """How much longer than planned a fault counts as active, because undoing it takes time."""
+
+
+class Story(Enum):
+    """A classic course of events, which a schedule of several nemeses has first."""
+
+    LEADER_IN_MINORITY = auto()
+    """The leader keeps as many followers as possible, so that a quorum that is too small shows."""
+    LEADER_CUT_OFF = auto()
+    LEADER_PAUSED = auto()
+    LEADER_KILLED = auto()
+    ALL_KILLED = auto()
+    ALL_PAUSED = auto()
+    ALL_SEPARATED = auto()
 
 
 @dataclass(slots=True)
@@ -88,6 +102,8 @@ class Family:
 
     It is higher if the faults can take many different courses.
     """
+    stories: Mapping[str, Story] = {}
+    """The variants that are a classic story."""
     needs_traffic = False
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     injection: type[Fault]

@@ -15,8 +15,11 @@ from harness.core.plan import RunSpec
 from harness.core.reachability import cut_links
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
+from harness.nemesis.kill import Kill
+from harness.nemesis.partition import Partition
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
+from harness.runs.plan.schedule import make_schedule
 from harness.store.load import load_faults
 from tests.cli.commands import harness_process
 from tests.sim import digests
@@ -83,3 +86,13 @@ def test_rounds_record_each_restart(tmp_path: Path) -> None:
     spec = RunSpec(runtime="sim", nemeses=("backlog",), nodes=3, seed=1, time_limit_s=4, rate=10)
     (fault,) = run_quietly(prepare(spec), tmp_path).faults
     assert len(fault.spans(Effect.DOWN)) == fault.took_effect.figures["kills"]
+
+
+def test_a_subclass_keeps_its_stories() -> None:
+    class Mine(Kill):
+        name = "mine"
+
+    spec = RunSpec(nemeses=("partition", "mine"), seed=1, time_limit_s=30)
+    _, second, third, *_ = make_schedule(spec, {"partition": Partition(), "mine": Mine()})
+    found = [(it.fault.kind, it.fault.params.get("who")) for it in (second, third)]
+    assert found == [("mine", "leader"), ("mine", "all")]
