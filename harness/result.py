@@ -17,6 +17,7 @@ from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
+from harness.runs.judge.cause import with_cause
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -123,6 +124,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
             trace = f"\n{crash.read_text()}" if crash.exists() else ""
             raise HarnessError(how.sentence + trace)
     scripted = record.plan is not None and record.plan.script is not None
+    record = with_cause(record, store=kept) if kept or not scripted else record
     report = reports.build(record) if kept or not scripted else None
     if kept and report:
         reports.write_if_possible(report)
@@ -135,7 +137,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
         history=record.history,
         results=record.results,
         faults=record.faults,
-        ending=how,
+        ending=record.ending,
         story="\n".join(story or final.lines(reports.build(report or record))),
         digest=record.digest,
         folder=record.folder if kept else None,

@@ -5,7 +5,6 @@ It is plain text, and the same on a terminal, in a pipe and in a CI log.
 
 from __future__ import annotations
 
-import re
 import textwrap
 from pathlib import Path
 
@@ -171,14 +170,14 @@ def _checks(report: Report) -> list[str]:
 
 
 def _logs(report: Report) -> list[str]:
-    """The last log lines of the nodes that the headline names, if the system did not start."""
+    """The last log lines of the nodes that failed, if the system did not start."""
     out: list[str] = []
     if report.outcome is not RunOutcome.COULD_NOT_RUN:
         return out
     for node, log in report.record.logs.items():
         written = [line for line in log.splitlines() if line.strip()]
         last = written[-LOG_LINES:]
-        if last and re.search(rf"\b{re.escape(node)}\b", report.record.ending.sentence):
+        if last and node in report.record.ending.nodes:
             if (place := telling_line(written)) < len(written) - LOG_LINES:
                 last = [written[place], "…", *last]
             out += [f"  the log of {clean(node)} ends with"]

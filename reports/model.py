@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.checker.explain.causes import causes
 from harness.checker.explain.circumstances import circumstances, culprit_of
 from harness.checker.explain.disk_faults import restarted_by
+from harness.core.causes import Cause
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
@@ -180,7 +180,8 @@ def build(run: RunRecord | Report) -> Report:
     during = (History(called_during(operations, [fault])) for fault in run.faults)
     proven = [fault for fault in run.faults if fault.took_effect.holds]
     attempt = run.extras.attempt
-    found = attempt("likely cause", lambda: _causes(run, anomaly), ()) if anomaly else ()
+    cause = run.ending.cause or Cause()
+    found = (*map(clean, cause.evidence), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     curve = example = None
@@ -210,10 +211,6 @@ def build(run: RunRecord | Report) -> Report:
         settings=settings,
         unknown_settings=unknown_settings,
     )
-
-
-def _causes(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
-    return *map(clean, causes(record, anomaly)), *_needed_faults(record)
 
 
 def _needed_faults(record: RunRecord) -> tuple[str, ...]:

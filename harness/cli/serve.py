@@ -16,6 +16,7 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.verdict import ExitCode
 from harness.reports import html, index
 from harness.reports.model import build
+from harness.runs.judge.cause import with_cause
 from harness.store import is_run_folder, load_run
 
 if TYPE_CHECKING:
@@ -76,7 +77,11 @@ def make_app(out: Path, *, local: bool) -> Starlette:
             raise HTTPException(404)
         stored = folder / "report.html"
         try:
-            text = stored.read_text() if stored.is_file() else html.render(build(load_run(folder)))
+            text = (
+                stored.read_text()
+                if stored.is_file()
+                else html.render(build(with_cause(load_run(folder))))
+            )
         except HarnessError as error:
             raise HTTPException(500, str(error)) from error
         return HTMLResponse(text, headers=HEADERS)

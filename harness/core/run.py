@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.core.causes import Cause
 from harness.core.explanation import Explanation
 from harness.core.extras import NOT_SHOWN, Extras
 from harness.core.faults import FaultRecord
@@ -84,6 +85,8 @@ class Ending:
             repeated several times, each time without one fault.
         plain_restarts: the needed faults that a plain restart of their servers can replace.
         remarks: sentences about what need not be a violation, such as a panic in a log.
+        cause: the likely cause of the most severe violation. None if it was not searched for.
+        nodes: the nodes whose failure ended the run early.
     """
 
     word: str
@@ -93,6 +96,8 @@ class Ending:
     needed: tuple[str, ...] = ()
     plain_restarts: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
+    cause: Cause | None = None
+    nodes: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, outcome: RunOutcome, words: str, adequacy: Adequacy | None = None) -> Ending:

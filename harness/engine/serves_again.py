@@ -52,12 +52,12 @@ class ServesAgain:
     async def result(self, ready: CheckResult, expected: Sequence[Service]) -> CheckResult:
         """The result of ``liveness`` for a cluster that is ``ready``."""
         for service in expected:
-            if problem := await self._problem(service):
-                return await self._failure(problem)
+            if errors := await self._unserved(service):
+                return await self._failure(service.kind, errors)
         return replace(ready, figures={**ready.figures, TRIED: self._tried})
 
-    async def _problem(self, service: Service) -> str:
-        """Waits until as many nodes serve as before. Returns what does not work, if anything."""
+    async def _unserved(self, service: Service) -> dict[str, str]:
+        """Waits until as many nodes serve as before. Else returns the errors of stuck nodes."""
         journal, faults = self.injector.journal, self.injector.records.values()
         nodes, equals = self.injector.cluster.nodes, service.equals(faults)
         healed_ns = max((it.ended_ns or 0 for it in faults), default=0)
@@ -68,10 +68,7 @@ class ServesAgain:
         calls, rounds = self._calls(service), 0
         while len(nodes) - len(errors) < max(1, len(equals)):
             if rounds >= LEAST_CALLS and journal.now() > until_ns:
-                stuck = [it for it in equals if it in errors] or [*errors]
-                some = len(stuck) < len(nodes)
-                what = f"{', '.join(stuck)} served no" if some else "no node served a"
-                return f"{what} {service.kind} ({stuck[0]}: {errors[stuck[0]]})"
+                return {it: errors[it] for it in equals if it in errors} or errors
             asked = dict(zip(errors, calls, strict=False))
             if not asked:
                 break
@@ -83,7 +80,7 @@ class ServesAgain:
                     errors[node] = (done.error or "no answer").partition("\n")[0]
             rounds += 1
             await asyncio.sleep(PAUSE_S if errors else 0)
-        return ""
+        return {}
 
     def _calls(self, service: Service) -> Iterator[Call]:
         """New calls, because a system may refuse a repeated one. A script has only failed ones."""
@@ -115,7 +112,10 @@ class ServesAgain:
         self.workload.ended(call, done)
         return done
 
-    async def _failure(self, problem: str) -> CheckResult:
+    async def _failure(self, kind: str, errors: dict[str, str]) -> CheckResult:
+        first, some = next(iter(errors)), len(errors) < len(self.injector.cluster.nodes)
+        what = f"{', '.join(errors)} served no" if some else "no node served a"
+        problem = f"{what} {kind} ({first}: {errors[first]})"
         now, processes = self.injector.journal.now(), self.injector.cluster.processes
         words = f"{show_ms(now - self.since_ns)} after the load, {problem}"
         excuse = await processes.disturbance() if isinstance(processes, Supervised) else None
@@ -125,7 +125,13 @@ class ServesAgain:
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"{words}, but {excuse}", (), figures)
         sentence = f"No fault was in force, but even {words}. This had worked before."
-        anomaly = Anomaly(findings.NO_PROGRESS_AFTER_THE_HEAL, sentence, at_ns=now)
+        anomaly = Anomaly(
+            findings.NO_PROGRESS_AFTER_THE_HEAL,
+            sentence,
+            at_ns=now,
+            nodes=(*errors,),
+            unserved=kind,
+        )
         return CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,), figures)
 
 

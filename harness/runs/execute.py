@@ -31,6 +31,7 @@ from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
 from harness.runs.interruptible import Interruptible
+from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.live_check import (
     InlineLiveChecker,
@@ -72,7 +73,7 @@ def run_once(
         console(RunEnded(record.ending, record.results, record.folder))
         console.verdict(record)
         try:
-            record = explain(_with_played_scripts(run, record))
+            record = with_cause(explain(_with_played_scripts(run, record)), store=True)
             report = reports.build(record)
             reports.write_if_possible(report)
             console.details(report)

@@ -86,10 +86,12 @@ class SampleLine:
 class Judgement:
     """The content of verdict.json.
 
-    ``digest`` is the result of :func:`harness.store.digest.digest` for the run.
+    ``digest`` is the result of :func:`harness.store.digest.digest` for the run. ``names_nodes`` is
+    false in files of the versions whose anomalies had no field ``nodes``.
     """
 
     version: int
     ending: Ending
     results: tuple[CheckResult, ...]
     digest: str = ""
+    names_nodes: bool = False

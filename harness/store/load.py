@@ -40,6 +40,7 @@ from harness.store.layout import (
     Meta,
     SampleLine,
 )
+from harness.store.old_verdicts import completed
 from harness.store.roles import roles_from_samples, roles_from_traces
 
 LOG_TAIL_BYTES = HEADER_BYTES = 1 << 20
@@ -74,6 +75,7 @@ def load_run(folder: Path) -> RunRecord:
     judgement = _read(folder / VERDICT, Judgement)
     duration_ns = _duration(meta, history, faults, samples)
     nodes = plan.nodes if plan else header.nodes
+    judgement = judgement and completed(judgement, nodes)
     origin_ns = meta.origin_monotonic_ns or header.origin_monotonic_ns
     machines = _machine_clocks(folder)
     traces = find_traces(folder)

@@ -177,7 +177,8 @@ def save_judgement(
     folder: Path, ending: Ending, results: Sequence[CheckResult], digest: str = ""
 ) -> None:
     """Writes verdict.json."""
-    _save(folder / VERDICT, Judgement(STORED[VERDICT].version, ending, tuple(results), digest))
+    version = STORED[VERDICT].version
+    _save(folder / VERDICT, Judgement(version, ending, tuple(results), digest, names_nodes=True))
 
 
 def _save(path: Path, content: object) -> None:

@@ -86,7 +86,10 @@ class Group:
         if self.system != earlier.system:
             return False
         if self.cause and earlier.cause:
-            return self.cause == earlier.cause
+            # Where the traces had a violation, earlier versions stored it in place of its cause.
+            firsts = {it.kind.partition(": ")[2] for it in self.signs}
+            firsts -= {causes.EXITS, findings.SERVER_CRASHED, findings.NO_PRE_VOTE}
+            return earlier.cause in {self.cause, *(causes.OF_TRACES.get(it, it) for it in firsts)}
         # Results of version 1 have only the first finding of a run, which is in ``kind``.
         kinds = set() if earlier.cause else {it.kind for it in earlier.signs}
         return earlier.explains(self.worst) or any(it.kind in kinds for it in self.signs)

@@ -27,7 +27,6 @@ from hypothesis import strategies as st
 from harness import reports
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.results import anomaly
-from harness.checker.explain.causes import root_cause
 from harness.checker.models.registry import MODELS
 from harness.core.errors import UsageError
 from harness.core.findings import BUILT_IN
@@ -40,6 +39,7 @@ from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict
 from harness.histories.formats import read_history
 from harness.reports.console import Console
+from harness.runs.judge.cause import with_cause
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices, run_checks
 from harness.runs.judge.verdict import ending
@@ -135,8 +135,7 @@ def _as_run(path: Path, model: str, promise: str, rng: Random) -> RunRecord:
     save_judgement(record.folder, ending(record, results), results)
     stored = parse((record.folder / VERDICT).read_bytes(), Judgement, VERDICT)
     record = replace(record, results=stored.results, ending=stored.ending)
-    root_cause(record)
-    return record
+    return with_cause(record)
 
 
 @cache

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from harness.checker.causes.likely import likely_cause
 from harness.checker.diagnosis.diagnose import first_breach
-from harness.checker.explain.causes import causes, root_cause
 from harness.core import causes as ids
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
@@ -54,7 +54,7 @@ def broken(record: RunRecord) -> set[str]:
 def words(record: RunRecord) -> str:
     worst = gravest(record.results)
     assert worst is not None
-    return " ".join(causes(record, worst[1]))
+    return likely_cause(record, worst[1]).words
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_the_cause_is_that_of_the_bug(
     bug: str, nemesis: str, workload: str, seed: int, cause: str, name: str, tmp_path: Path
 ) -> None:
     record = failed(tmp_path, bug, nemesis, workload, seed)
-    assert (root_cause(record), name in broken(record)) == (cause, True), words(record)
+    assert (likely_cause(record).id, name in broken(record)) == (cause, True), words(record)
 
 
 @pytest.mark.parametrize(("workload", "seed"), [("append", 9), ("cas-register", 4)])
@@ -101,13 +101,13 @@ def test_a_false_refusal_is_not_blamed_on_the_follower(
     workload: str, seed: int, tmp_path: Path
 ) -> None:
     record = failed(tmp_path, "duplicate-refused", "shuffle", workload, seed, "sessions=no")
-    assert root_cause(record) == ids.APPLIED_TWICE and "duplicated" in broken(record)
+    assert likely_cause(record).id == ids.APPLIED_TWICE and "duplicated" in broken(record)
 
 
 @pytest.mark.parametrize("seed", [2, 5])
 def test_a_copy_that_is_committed_after_the_wrong_result(seed: int, tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "shuffle", "cas-register", seed, "sessions=no")
-    assert root_cause(record) == ids.APPLIED_TWICE, words(record)
+    assert likely_cause(record).id == ids.APPLIED_TWICE, words(record)
 
 
 def test_a_read_index_from_a_node_that_does_not_lead(
@@ -127,7 +127,7 @@ def test_a_read_index_from_a_node_that_does_not_lead(
 
 def test_a_duplicated_forward(tmp_path: Path) -> None:
     record = failed(tmp_path, "forward-taken-twice", "duplicate", "append", 1, "sessions=no")
-    assert root_cause(record) == ids.APPLIED_TWICE and "duplicated" in broken(record)
+    assert likely_cause(record).id == ids.APPLIED_TWICE and "duplicated" in broken(record)
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -165,7 +165,7 @@ def test_two_writes_with_one_result(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
     monkeypatch.setattr(Node, "_acknowledge", answer_equal_writes)
     record = failed(tmp_path, "", "shuffle", "unique-ids", 1, "sessions=no")
-    assert root_cause(record) == ids.WRONG_ANSWER and "own-result" in broken(record)
+    assert likely_cause(record).id == ids.WRONG_ANSWER and "own-result" in broken(record)
 
 
 def test_the_first_wrong_result_in_the_order_of_the_log(
@@ -181,7 +181,7 @@ def test_the_first_wrong_result_in_the_order_of_the_log(
 
     monkeypatch.setattr(StateMachine, "_refusal", accept_old_tokens)
     record = failed(tmp_path, "", "rivals", "lock", 2)
-    assert root_cause(record) == ids.WRONG_RESULT and "answered “release" in words(record)
+    assert likely_cause(record).id == ids.WRONG_RESULT and "answered “release" in words(record)
 
 
 def test_a_repetition_with_another_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

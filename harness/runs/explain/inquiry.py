@@ -21,6 +21,7 @@ from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.events import Timeline
 from harness.runs.explain.moments import BESIDE_NS, Search, jumps
 from harness.runs.explain.prefixes import Prefixes
+from harness.runs.judge.cause import with_cause
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.search.shrink import SearchEnded, Signature, first_violation
@@ -147,7 +148,7 @@ def store(record: RunRecord, explanation: Explanation) -> Path:
     """Writes explanation.json, and the report again. Returns the path of the report."""
     content = to_json(explanation, format=EXPLANATION, indent=True)
     replace_file(record.folder / EXPLANATION, content)
-    return reports.write(replace(record, explanation=explanation), record.folder)
+    return reports.write(replace(with_cause(record), explanation=explanation), record.folder)
 
 
 def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:

@@ -14,7 +14,7 @@ from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.checks.results import counted
 from harness.checker.explain.headline import headline
 from harness.core.columns import samples
-from harness.core.errors import HarnessError
+from harness.core.errors import HarnessError, named_in
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
@@ -68,7 +68,8 @@ def _outcome(
     if bad:
         return Ending.of(RunOutcome.BROKEN, headline(name, bad, record.history), found)
     if trouble is not None:
-        return _ended_early(trouble, found)
+        nodes = named_in(str(trouble).partition("\n")[0], record.logs)
+        return replace(_ended_early(trouble, found), nodes=nodes)
     if record.noticed is not None and any(
         it.checker in (LINEARIZABLE, *ISOLATION_LEVELS) and it.verdict is Verdict.VALID
         for it in results
@@ -80,7 +81,7 @@ def _outcome(
         return Ending.of(RunOutcome.HARNESS_FAILED, words, found)
     for fault in filter(_in_force, record.faults):
         words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
-        return Ending.of(RunOutcome.COULD_NOT_RUN, words, found)
+        return replace(Ending.of(RunOutcome.COULD_NOT_RUN, words, found), nodes=fault.hit)
     if not found.adequate:
         more = f" (and {len(found.reasons) - 1} more)" if len(found.reasons) > 1 else ""
         words = f"The run tested too little: {found.reasons[0]}{more}"

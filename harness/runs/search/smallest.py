@@ -15,6 +15,7 @@ from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.engine.shrinking import Failure
 from harness.reports import steps
+from harness.runs.judge.cause import with_cause
 from harness.runs.plan.plugins import variant_of
 from harness.store import load_run
 from harness.store.run import RunFolder
@@ -53,7 +54,7 @@ class Smallest:
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(file, copy)
         folder.save_plan(plan)
-        record = load_run(folder.path)
+        record = with_cause(load_run(folder.path), store=True)
         reports.write(record, record.folder)
         content = "\n".join(steps.lines(record)) + "\n"
         (record.folder / "steps.txt").write_text(content, encoding="utf-8")

@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.checks.registry import TRACED
-from harness.checker.explain.causes import root_cause
+from harness.core.causes import Cause
 from harness.core.errors import HarnessError
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.plan import RunSpec
@@ -17,6 +17,7 @@ from harness.core.protocols import HasLimits
 from harness.core.run import RunRecord
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.runs.execute import run_quietly
+from harness.runs.judge.cause import with_cause
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.coverage import coverage
 from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
@@ -165,7 +166,7 @@ class SuiteJob(Job):
             levels = (f" Isolation: {it}." for it in kept)
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = self._needed_faults(record, tried)
-        cause = record.extras.attempt("likely cause", lambda: root_cause(record), "")
+        cause = (with_cause(record, store=True).ending.cause or Cause()).id
         sentence = " ".join((tried.sentence, *record.not_shown))
         packed = pack(record.folder)
         return replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)

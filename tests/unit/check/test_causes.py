@@ -10,8 +10,8 @@ from dataclasses import replace
 
 import pytest
 
+from harness.checker.causes.likely import likely_cause
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.explain.causes import causes, root_cause
 from harness.checker.explain.circumstances import (
     circumstances,
     culprit_of,
@@ -25,7 +25,7 @@ from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RoleSpan, RunRecord
-from harness.core.verdict import REPEATED, Anomaly, CheckResult, Moment, Verdict
+from harness.core.verdict import REPEATED, Anomaly, CheckResult, Verdict
 from tests.unit.reports import records
 from tests.unit.reports.records import FAULTS, STALE, fault, ms, op
 
@@ -56,9 +56,15 @@ def traced(record: RunRecord, *found: Anomaly) -> RunRecord:
     return replace(record, results=(*record.results, check))
 
 
+def named(record: RunRecord, anomaly: Anomaly) -> tuple[str, str | None] | None:
+    """The id and the node of the cause, if the report shows one."""
+    cause = likely_cause(record, anomaly)
+    return (cause.id, cause.node) if cause.evidence else None
+
+
 def reported(record: RunRecord, anomaly: Anomaly) -> str:
     """The causes that are reported, as one text."""
-    return " ".join(causes(record, anomaly))
+    return likely_cause(record, anomaly).words
 
 
 # -- what the record says about the node that answered -------------------------------------------
@@ -322,10 +328,10 @@ def unanswered(item: Operation) -> Operation:
 
 
 def test_a_history_alone_shows_no_cause() -> None:
-    assert causes(records.foreign(), STALE) == ()
-    assert causes(records.untimed(), STALE) == ()
+    assert likely_cause(records.foreign(), STALE).evidence == ()
+    assert likely_cause(records.untimed(), STALE).evidence == ()
     silent = replace(records.stale_read(), history=History(tuple(map(unanswered, records.BESIDE))))
-    assert causes(silent, LOST) == ()
+    assert likely_cause(silent, LOST).evidence == ()
 
 
 # -- requests that took effect in an unexpected way ------------------------------------------------
@@ -337,10 +343,7 @@ def test_a_refusal_at_the_end_of_a_leadership(node: str, *, found: bool) -> None
     read = op(5, 2, Call("read", "k"), 31_000, 31_002, result=9)
     record = replace(records.stale_read(), history=History((refused, read)))
     anomaly = Anomaly("read of a failed write", "Process 2 read 9.", (1, 5), 5, at_ns=ms(31_002))
-    assert reported(record, anomaly) == found * (
-        "n2 refused “write 9” when it stopped being the leader. Other nodes had already received "
-        "it, and it took effect."
-    )
+    assert (named(record, anomaly) == (ids.REFUSED_BUT_APPLIED, node)) is found
 
 
 @pytest.mark.parametrize(("key", "found"), [("k", True), ("other", False)])
@@ -350,10 +353,7 @@ def test_a_request_that_took_effect_twice(key: str, *, found: bool) -> None:
     log = CheckResult("log-matching", Verdict.VALID, "", figures={REPEATED: ((28, 31),)})
     record = replace(records.stale_read(), history=History((add, read)), results=(log,))
     surplus = Anomaly("surplus", "Process 2 read 10.", (1, 5), 5, key="k", at_ns=ms(31_002))
-    assert reported(record, surplus) == found * (
-        "“increment 5” was sent again after no answer had come during partition F2. The log has it "
-        "twice, as entries 28 and 31, and it took effect both times."
-    )
+    assert (named(record, surplus) == (ids.APPLIED_TWICE, add.node)) is found
 
 
 def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None:
@@ -362,10 +362,7 @@ def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None
     read = op(101, 2, Call("read", "k"), 31_000, 31_002)
     record = replace(records.stale_read(), history=History([*quick, slow, read]), results=())
     twice = Anomaly("duplicate element", "Process 2 read 100 twice.", (100, 101), 101, key="k")
-    assert reported(record, twice) == (
-        "What took effect twice are requests that waited 1.2 s or longer for an answer. The "
-        "client, its library or a node probably sent them again."
-    )
+    assert named(record, twice) == (ids.APPLIED_TWICE, None)
     assert not reported(record, replace(twice, operations=(50, 101)))
 
 
@@ -373,66 +370,36 @@ def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None
 
 
 def test_the_first_violation_inside_a_node() -> None:
-    back = Anomaly("the term went back", "n4 started again in term 0.", at_ns=ms(39e3))
-    killed = replace(records.valid(), faults=(KILL,), history=History(()))
-    assert reported(traced(killed, back), back) == (
-        "n4 was killed (F3). After its restart, its last term and vote were not on disk."
+    early = Anomaly(
+        "acknowledged before a majority had it", "Too early.", at_ns=ms(9_000), nodes=("n4",)
     )
-    damaged = replace(killed, faults=(DISK, KILL))
-    assert not reported(traced(damaged, back), back)
-    early = Anomaly("acknowledged before a majority had it", "n4 was early.", at_ns=ms(9_000))
     record, stale = reading("n3", 23_345)
-    assert reported(traced(record, early), stale) == (
-        "n4 was early. This was the first violation inside the nodes, 9.0 s into the run."
-    )
+    cause = likely_cause(traced(record, early), stale)
+    assert (cause.id, cause.node, cause.at_ns) == (ids.UNREPLICATED, "n4", early.at_ns)
+    assert early.sentence in cause.words
     assert not reported(traced(record, replace(early, at_ns=ms(24_000))), stale)
 
 
 def test_a_member_that_lost_its_disk() -> None:
-    forgot = Anomaly("a committed entry forgotten", "Node n4 started without it.", at_ns=ms(41e3))
+    forgot = Anomaly("a committed entry forgotten", "", at_ns=ms(41e3), nodes=("n4",))
     lost = fault("M1", "membership", 30, 40, "n4 lost its disk", how="wipe", nodes=("n4",))
     record = replace(records.valid(), history=History(()), faults=(lost,))
-    assert reported(record, forgot) == (
-        "n4 lost its disk (M1) and rejoined as the same member, not as a new one. The votes and "
-        "entries that it had confirmed before are gone."
-    )
+    assert named(record, forgot) == (ids.LOST_DISK, "n4")
     assert not reported(replace(record, faults=(KILL,)), forgot)
 
 
 def test_a_server_that_does_not_start() -> None:
     words = ("n4 does not start again.", "its log ends with: no space left")
-    refused = Anomaly("does not start again", words[0], at_ns=ms(41e3), steps=words)
+    refused = Anomaly("does not start again", words[0], at_ns=ms(41e3), steps=words, nodes=("n4",))
     record = replace(records.valid(), history=History(()))
-    assert reported(record, refused) == (
-        "The server on n4 exits on its own; its log ends with: no space left"
-    )
-
-
-@pytest.mark.parametrize(("node", "found"), [("n4", True), ("n3", False)])
-def test_a_different_state_after_a_restart(node: str, *, found: bool) -> None:
-    moments = (Moment("n2", ms(34e3)), Moment(node, ms(41e3)))
-    differs = Anomaly("different states at one index", "", at_ns=ms(41e3), moments=moments)
-    record = replace(records.valid(), history=History(()), faults=(KILL,))
-    assert reported(record, differs) == found * (
-        "In between, n4 was killed (F3). After its restart it reached a different state."
-    )
-
-
-def test_an_early_acknowledgement_without_a_fault() -> None:
-    record = replace(records.valid(), history=History(()))
-    early = Anomaly("acknowledged before a majority had it", "n4 was early.", at_ns=ms(7e3))
-    words = "n4 did not wait for a majority. No fault had begun yet."
-    assert reported(record, early) == words
-    assert not reported(record, replace(early, at_ns=ms(9e3)))
+    assert named(record, refused) == (ids.EXITS, "n4")
+    assert words[1] in reported(record, refused)
 
 
 def test_elections_of_a_node_that_is_cut_off() -> None:
     record = replace(records.valid(), history=History(()))
-    alone = Anomaly("terms that nobody consented to", "n2 stood in terms 4 to 8.", at_ns=ms(25e3))
-    assert reported(record, alone) == (
-        "n2 had been cut off from the majority for 3.0 s. When it is connected again, its higher "
-        "term makes the leader step down."
-    )
+    alone = Anomaly("terms that nobody consented to", "", at_ns=ms(25e3), nodes=("n2",))
+    assert named(record, alone) == (NO_PRE_VOTE, "n2")
     assert not reported(record, replace(alone, at_ns=ms(31e3)))
 
 
@@ -454,7 +421,7 @@ def test_a_counter_of_ids_that_was_only_in_memory():
     calls = [op(n, 1, Call("generate", "k"), at, at + 5) for n, at in enumerate((100, 200, 50_000))]
     run = replace(keys("write", LATE, EARLY), history=History(calls), results=())
     twice = Anomaly("id given twice", "Two clients received the id 1.", (0, 2), 2)
-    assert "counter only in memory" in reported(run, twice)
+    assert named(run, twice) == (ids.NOT_ON_DISK, None)
     assert not reported(run, replace(twice, operations=(0, 1), culprit=1))
 
 
@@ -464,7 +431,7 @@ def test_a_counter_of_ids_that_was_only_in_memory():
 def cause_of(record: RunRecord, anomaly: Anomaly, *inside: Anomaly) -> str:
     """The root cause of a run with this violation, and with violations in the nodes' traces."""
     result = CheckResult("linearizable", Verdict.INVALID, "", (anomaly,))
-    return root_cause(traced(replace(record, results=(result,)), *inside))
+    return likely_cause(traced(replace(record, results=(result,)), *inside)).id
 
 
 def read_at_the_old_leader(*others: Operation) -> tuple[RunRecord, Anomaly]:

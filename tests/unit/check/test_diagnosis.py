@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from harness.checker.causes.likely import likely_cause
 from harness.checker.diagnosis.diagnose import diagnose, first_breach
-from harness.checker.explain.causes import causes as reported
 from harness.core import causes, findings
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
@@ -265,7 +265,7 @@ def test_a_damaged_trace_has_no_cause(line: Line, tmp_path: Path) -> None:
 
 
 def is_hedged(record: RunRecord) -> bool:
-    return "not certain" in " ".join(reported(record, LOSS))
+    return "not certain" in likely_cause(record, LOSS).words
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from itertools import permutations
 import pytest
 
 from harness.core import causes
+from harness.core.findings import COMMITTED_ENTRY_FORGOTTEN as FORGOTTEN
 from harness.suites.grouping import Signs, group
 
 
@@ -49,6 +50,8 @@ def test_runs_are_grouped_in_any_order(name: str) -> None:
         ([LOSS], [DISCARDED], True),
         ([STALE], [FOLLOWER], True),
         ([STALE], [LOSS], False),
+        ([run(FORGOTTEN, FORGOTTEN)], [run(FORGOTTEN, causes.NOT_ON_DISK)], True),
+        ([run(causes.EXITS, causes.EXITS)], [run(causes.EXITS, causes.NOT_ON_DISK)], False),
         ([run("G2-item")], [run("lost-update")], False),
         ([run("lost-update")], [run("G2-item")], True),
         ([run("G-single-item-realtime")], [run("G2-item")], False),

@@ -15,6 +15,7 @@ from harness.core.run import Adequacy, Ending, RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, LaneSegment, Verdict
+from harness.runs.judge.cause import with_cause
 
 FOLDER = Path("runs/register-partition+kill+clock/20261123T143000Z-7312946")
 HOSTILE = "</script><img src=x onerror=alert(1)>"
@@ -267,13 +268,14 @@ def record(
 def stale_read() -> RunRecord:
     """A run with a violation: a read returned a value that had been overwritten."""
     reason = "k7: no order of its 5 operations explains the read of 3"
-    return record(
+    run = record(
         "invalid",
         ExitCode.VIOLATION,
         STALE.sentence,
         (result("linearizable", Verdict.INVALID, reason, STALE), *GOOD),
         history(*WITNESSES, *BESIDE),
     )
+    return with_cause(run)
 
 
 @cache

@@ -89,7 +89,7 @@ def next_step(record: RunRecord) -> str:
 def test_the_first_screen_has_the_one_command_that_helps_most():
     kill = records.fault("K1", "kill", 1, 2, "n1 SIGKILL")
     unclear = with_plan(replace(records.stale_read(), roles=(), faults=(kill,)), runtime="sim")
-    assert not build(unclear).causes
+    unclear = replace(unclear, ending=replace(unclear.ending, cause=None))
     assert next_step(unclear).startswith("harness explain ")
     explained = replace(unclear, explanation=explanations.flat().explanation)
     for record in (explained, with_plan(unclear, runtime="docker"), records.stale_read()):

@@ -207,7 +207,8 @@ def test_a_violation_of_one_operation_is_about_nodes() -> None:
         culprit=4101, steps=(), legal=(), lane=(),
     )  # fmt: skip
     results = (replace(record.results[1], verdict=Verdict.INVALID, anomalies=(anomaly,)),)
-    text = page(replace(record, results=results)).text
+    ending = replace(record.ending, cause=None)
+    text = page(replace(record, results=results, ending=ending)).text
     assert "What happened" in text
     assert "n2 was still leader of term 3" in text
     assert "✕ violation" in text

@@ -13,7 +13,7 @@ import networkx as nx
 
 import harness
 from harness import reports
-from harness.checker.explain.causes import causes, root_cause
+from harness.checker.causes.likely import likely_cause
 from harness.core import causes as ids
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
@@ -144,8 +144,11 @@ def test_the_graph_and_the_levels_of_a_result() -> None:
 
 def test_a_level_that_allows_the_anomaly_is_its_cause() -> None:
     weak = made.run(made.WRITE_SKEW, isolation="read-committed")
-    assert "asked for read committed, which allows this" in causes(weak, made.WRITE_SKEW)[0]
-    assert causes(SKEW, made.WRITE_SKEW) == ()
+    assert (
+        "asked for read committed, which allows this"
+        in likely_cause(weak, made.WRITE_SKEW).evidence[0]
+    )
+    assert likely_cause(SKEW, made.WRITE_SKEW).evidence == ()
     assert not any("The answer came from" in it for it in build(SKEW).notes)
 
 
@@ -154,8 +157,8 @@ def test_an_old_leader_is_the_cause_of_a_stale_read() -> None:
     write, read = record.history.operations
     late = replace(read, start=records.ms(23_300), end=records.ms(23_310))
     record = replace(record, history=History((write, late)))
-    assert "n2, which had been cut off" in causes(record, made.STALE_READ)[0]
-    assert root_cause(record) == ids.OLD_LEADER
+    assert "n2, which had been cut off" in likely_cause(record, made.STALE_READ).evidence[0]
+    assert likely_cause(record).id == ids.OLD_LEADER
 
 
 def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
@@ -171,7 +174,7 @@ def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
     )
     assert "durable-log" in result.story
     assert result.folder is not None
-    without_traces = build(replace(load_run(result.folder), traces={}))
-    assert "lost when all nodes were powered off" in without_traces.causes[0]
+    without_traces = likely_cause(replace(load_run(result.folder), traces={}))
+    assert "lost when all nodes were powered off" in without_traces.words
     assert result.levels["serializable"] is Verdict.INVALID
     assert (result.folder / "anomaly.sql").is_file()

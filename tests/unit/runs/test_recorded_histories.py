@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.checker.explain.causes import causes
+from harness.checker.causes.likely import likely_cause
 from harness.core.errors import UsageError
 from harness.core.outcome import RunOutcome
 from harness.core.values import Value
@@ -215,4 +215,4 @@ def test_a_lease_may_expire_but_its_tokens_must_grow(token, grew, tmp_path):
     assert outcome is (RunOutcome.PASSED if grew else RunOutcome.BROKEN)
     record = checked(tmp_path, steps).record
     assert record.ending.outcome is RunOutcome.BROKEN
-    assert ("--model lease" in "".join(causes(record, record.results[0].anomalies[0]))) is grew
+    assert ("--model lease" in likely_cause(record, record.results[0].anomalies[0]).words) is grew

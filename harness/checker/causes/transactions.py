@@ -8,6 +8,7 @@ from itertools import count
 
 from harness.checker.transactions.steps import WRITES, steps_of
 from harness.core import findings
+from harness.core.causes import Cause
 from harness.core.findings import Severity, finding
 from harness.core.isolation import level_words
 from harness.core.operations import Call, History, Operation, Outcome
@@ -17,18 +18,19 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.sql.dialects import dialect_of_url
 
 
-def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> str:
+def weaker_than_promised(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the database kept the level that it was asked for, but the promise is stronger."""
     asked = record.plan.spec.isolation if record.plan else ""
     url = record.plan.spec.sql if record.plan else ""
     documented = dialect_of_url(url).promises.get(asked, asked) if url else asked
     for result in (it for it in record.results if anomaly in it.anomalies):
         if result.strength and result.strength.levels.get(documented) is Verdict.VALID:
-            return (
+            words = (
                 f"The database was asked for {level_words(asked)}, which allows this. The promise "
                 f"is {level_words(result.checker)}."
             )
-    return ""
+            return Cause(evidence=(words,))
+    return None
 
 
 def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Anomaly]:

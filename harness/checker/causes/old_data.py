@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from harness.checker.checks.results import listed
 from harness.checker.explain.circumstances import (
-    READS,
     circumstances,
     culprit_of,
     cut_off_since,
@@ -12,8 +11,10 @@ from harness.checker.explain.circumstances import (
     leaders_at,
     named_by,
     role_at,
+    shows_data,
 )
 from harness.core import causes, findings
+from harness.core.causes import Cause
 from harness.core.operations import Operation
 from harness.core.reachability import separates
 from harness.core.run import RoleSpan, RunRecord
@@ -34,20 +35,21 @@ CATCHING_UP_NS = 2 * SECOND
 """For this long after a partition a node may lack the writes that it missed."""
 
 
-def old_data(record: RunRecord, anomaly: Anomaly) -> str:
+def old_copy(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: old data came from a node that was cut off, replaced, newly elected or behind."""
     culprit = culprit_of(record, anomaly)
     if gravity(anomaly.kind) != gravity(findings.STALE_READ) or not (culprit and culprit.node):
-        return ""
+        return None
     role = role_at(record, culprit.node, end_of(culprit))
     if _was_current(record, anomaly, culprit):
-        return ""
-    return (
-        _cut_off_or_replaced(record, culprit, role)
-        or _new_leader(record, culprit)
-        or _lagging_follower(record, anomaly, culprit, role)
-        or _missed_the_write(record, anomaly, culprit)
-    )
+        return None
+    outdated = _cut_off_or_replaced(record, culprit, role) or _new_leader(record, culprit)
+    behind = "" if outdated else _lagging_follower(record, anomaly, culprit, role)
+    words = outdated or behind or _missed_the_write(record, anomaly, culprit)
+    # Several causes fit the other cases. A follower that is cut off may have asked an old leader,
+    # and a new leader may lack a write because the write was lost.
+    name = causes.LAGGING_FOLLOWER if behind and shows_data(culprit) else ""
+    return Cause(name, culprit.node, culprit.end, (words,)) if words else None
 
 
 def _was_current(record: RunRecord, anomaly: Anomaly, culprit: Operation) -> bool:
@@ -92,33 +94,26 @@ def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -
     )
 
 
-def source_of_read(record: RunRecord, anomaly: Anomaly) -> str:
-    """The id of the cause of a wrong read, judged by the node that answered.
-
-    Empty if several causes fit. A follower that is cut off may have asked an old leader, and a new
-    leader may lack a write because the write was lost.
-    """
+def old_leader(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a wrong read came from a leader that was cut off or replaced."""
     culprit = culprit_of(record, anomaly)
-    if not (culprit and culprit.node and culprit.call.f in READS):
-        return ""
+    if not (culprit and culprit.node and shows_data(culprit)) or anomaly.unserved:
+        return None
     role = role_at(record, culprit.node, end_of(culprit))
-    if role and role.role == "leader" and _cut_off_or_replaced(record, culprit, role):
-        return causes.OLD_LEADER
-    old = gravity(anomaly.kind) == gravity(findings.STALE_READ)
-    old = old and not _was_current(record, anomaly, culprit)
-    behind = old and _lagging_follower(record, anomaly, culprit, role)
-    return causes.LAGGING_FOLLOWER if behind else ""
+    if role and role.role == "leader" and (words := _cut_off_or_replaced(record, culprit, role)):
+        return Cause(causes.OLD_LEADER, culprit.node, culprit.end, (words,))
+    return None
 
 
-def discarded_value(record: RunRecord, anomaly: Anomaly) -> str:
+def discarded_value(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a leader returned a value before its write was acknowledged, and was replaced."""
     culprit = culprit_of(record, anomaly)
     if anomaly.kind != findings.DIRTY_READ or not (culprit and culprit.node):
-        return ""
+        return None
     node, at_ns = culprit.node, end_of(culprit)
     role = role_at(record, node, at_ns)
     if isolated := _cut_off_or_replaced(record, culprit, role):
-        return isolated
+        return Cause(causes.UNCOMMITTED_READ, node, at_ns, (isolated,))
     # If the node crashes first, the crash may be the cause.
     ends = [
         it
@@ -127,11 +122,12 @@ def discarded_value(record: RunRecord, anomaly: Anomaly) -> str:
     ]
     end = min(ends, key=lambda it: it.start, default=None)
     if role is None or role.role != "leader" or end is None or end.node == node:
-        return ""
-    return (
+        return None
+    words = (
         f"{node} was the leader and returned the value although its write was not acknowledged. "
         f"Then {end.node} became the leader, and the write was discarded."
     )
+    return Cause(causes.UNCOMMITTED_READ, node, at_ns, (words,))
 
 
 def _cut_off_or_replaced(record: RunRecord, culprit: Operation, role: RoleSpan | None) -> str:
@@ -163,7 +159,7 @@ def _new_leader(record: RunRecord, culprit: Operation) -> str:
     since, leader = since_election(culprit), newest(culprit)
     if since is None or leader is None or since > JUST_ELECTED_NS:
         return ""
-    times = [since_election(it) for it in record.history.operations if it.call.f in READS]
+    times = [since_election(it) for it in record.history.operations if shows_data(it)]
     known = [time for time in times if time is not None]
     if sum(time <= since for time in known) > RARE * len(known):
         return ""
@@ -177,7 +173,7 @@ def _lagging_follower(
     """Rule: a connected follower answered with old data while the leader did not change."""
     node, at_ns = culprit.node or "", end_of(culprit)
     # The leader itself has every write that it acknowledged.
-    known = [it.end or 0 for it in named_by(record, anomaly) if it.call.f not in READS]
+    known = [it.end or 0 for it in named_by(record, anomaly) if not shows_data(it)]
     since = min(max(known, default=0), culprit.start) - JUST_ELECTED_NS
     leaders = {
         it.node

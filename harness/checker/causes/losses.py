@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.results import listed
 from harness.checker.checks.without_quorum import MARGIN_NS
 from harness.checker.explain.circumstances import (
-    CRASHING,
     acknowledged_changes,
     end_of,
+    how_ended,
     leaders_at,
 )
 from harness.checker.explain.durability import crashes_that_lost_data, only_leader
-from harness.checker.explain.lost import losses
+from harness.core import causes
+from harness.core.causes import Cause
 from harness.core.columns import having
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
 from harness.core.operations import OR_PEER, Operation
 from harness.core.reachability import isolations
@@ -37,7 +39,7 @@ IN_FLIGHT_NS = SECOND // 50
 """An answer may arrive up to this long after the crash of the node that sent it."""
 
 
-def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
+def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a leader accepted writes during a partition, and they were discarded later."""
     crashed = {(it.node, it.start) for it in record.roles if it.role == "down"}
     # Leaders that crashed are left out, because their writes are on disk.
@@ -53,7 +55,7 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
         fitting = _explained_by(record, lost, lambda item: any(it.has(item) for it in found))
     shown = [it for it in found if any(map(it.has, fitting))]
     if not shown:
-        return ""
+        return None
     first = shown[0]
     who = f"{first.node} remained leader and accepted writes"
     if first.other:
@@ -61,10 +63,11 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> str:
     names = tuple(dict.fromkeys(it.fault.id for it in shown if it.fault is not first.fault))
     again = f" The same happened during {listed(names)}." if names else ""
     share = f" {_share(fitting, lost)} during this time." if len(lost) > 1 else ""
-    return (
+    words = (
         f"{who} during {first.fault.kind} {first.fault.id}. When it ended, the "
         f"writes that {first.node} had accepted were discarded.{again}{share}"
     )
+    return Cause(causes.UNREPLICATED, first.node, first.start, (words,))
 
 
 def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> bool:
@@ -93,38 +96,36 @@ def _writer(record: RunRecord, write: Operation) -> str | None:
     return min(leaders, key=lambda it: it.start).node if leaders else None
 
 
-def not_on_disk(record: RunRecord, anomaly: Anomaly) -> str:
+def not_on_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: all servers or the only leader were down, and the data from before is lost."""
     if finding(anomaly.kind).severity is not Severity.LOST:
-        return ""
+        return None
     crashes = crashes_that_lost_data(record, ACCIDENT)
     if not crashes:
-        return ""
-    how = f"{CRASHING[crashes[0].kind]} ({', '.join(it.id for it in crashes)})"
-    leader = only_leader(record)
-    if leader and any({*it.hit} == {leader} for it in crashes):
-        return (
+        return None
+    how = f"{how_ended(crashes[0])} ({', '.join(it.id for it in crashes)})"
+    leader, at_ns = only_leader(record), crashes[0].began_ns
+    if leader and any(it.nodes_with(Effect.DOWN) == (leader,) for it in crashes):
+        words = (
             f"Acknowledged data was lost when {leader}, the only leader, was {how}. It keeps its "
             "data only in memory, or does not sync it to disk before it acknowledges it."
         )
-    return (
+        return Cause(causes.NOT_ON_DISK, leader, at_ns, (words,))
+    words = (
         f"Acknowledged data was lost when all nodes were {how}. The servers keep their data only "
         "in memory, or do not sync it to disk before they acknowledge it."
     )
+    return Cause(causes.NOT_ON_DISK, None, at_ns, (words,))
 
 
-def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> str:
+def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the lost writes were acknowledged just before a crash.
 
     The node that crashed had acknowledged them, or was the leader.
     """
     lost = _lost(record, anomaly)
-    crashes = [
-        (fault, node, fault.began_ns)
-        for fault in record.faults
-        if fault.kind in CRASHING and fault.began_ns is not None
-        for node in fault.hit
-    ]
+    spans = [(fault, it) for fault in record.faults for it in fault.spans(Effect.DOWN)]
+    crashes = [(fault, node, it.start_ns) for fault, it in spans for node in it.nodes]
 
     def holders(item: Operation) -> set[str | None]:
         return {item.node, *(it.node for it in leaders_at(record, item.start))}
@@ -137,10 +138,10 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> str:
     gaps = sorted(map(until_crash, lost))
     longest = max(IN_FLIGHT_NS, gaps[max(0, round(len(gaps) * MOST) - 1)] if gaps else 0)
     if longest > BEFORE_CRASH_NS:
-        return ""
+        return None
     fitting = _explained_by(record, lost, lambda item: until_crash(item) <= longest)
     if not fitting:
-        return ""
+        return None
     shown = [
         (fault, node)
         for fault, node, at in crashes
@@ -150,13 +151,14 @@ def crash_before_replication(record: RunRecord, anomaly: Anomaly) -> str:
         )
     ]
     nodes = sorted({node for _, node in shown})
-    how = f"{CRASHING[shown[0][0].kind]} ({', '.join(dict.fromkeys(it.id for it, _ in shown))})"
+    how = f"{how_ended(shown[0][0])} ({', '.join(dict.fromkeys(it.id for it, _ in shown))})"
     verb, pronoun, plural = ("was", "it", "") if len(nodes) == 1 else ("were", "they", "s")
     before = f"in the last {show_ms(longest)} before"
+    when = f"by {listed(nodes)} {before} {pronoun}"
     if any(item.node not in nodes for item in fitting):
-        leaders = f"the leader{plural} {listed(nodes)}"
-        return f"{_share(fitting, lost)} {before} {leaders} {verb} {how}."
-    return f"{_share(fitting, lost)} by {listed(nodes)} {before} {pronoun} {verb} {how}."
+        when = f"{before} the leader{plural} {listed(nodes)}"
+    words = f"{_share(fitting, lost)} {when} {verb} {how}."
+    return Cause(causes.UNREPLICATED, shown[0][1], fitting[0].end, (words,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,7 +213,7 @@ def _lost(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
     """
     if finding(anomaly.kind).severity is not Severity.LOST or not record.faults:
         return ()
-    alike = [it for it in losses(record.history.operations) if it.anomaly.kind == anomaly.kind]
+    alike = [it for it in losses_of_run(record) if it.anomaly.kind == anomaly.kind]
     if not alike and len(anomaly.operations) <= 2:
         # An anomaly with more operations comes from a search. Not all of them are lost.
         return having(acknowledged_changes(record), "index", anomaly.operations)

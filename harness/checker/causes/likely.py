@@ -1,0 +1,101 @@
+"""The one list of the rules that name a cause. The first rule that has evidence decides."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from harness.checker.causes import losses, old_data, requests, servers
+from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
+from harness.checker.explain.circumstances import in_traces
+from harness.checker.explain.doubts import doubts
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.run import RunRecord
+from harness.core.units import show_ms
+from harness.core.verdict import Anomaly, Verdict, gravest
+
+Rule = Callable[[RunRecord, Anomaly], Cause | None]
+
+
+def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
+    """The cause of an anomaly, by default of the most severe one. It is empty if it is unknown.
+
+    The traces come before the history, because a node errs before a client can see it.
+    """
+    if anomaly is None:
+        worst = gravest(record.results)
+        return likely_cause(record, worst[1]) if worst else Cause()
+    return (
+        weaker_than_promised(record, anomaly)
+        or _first_breach(record, anomaly)
+        or servers.lost_disk(record, anomaly)
+        or _first_violation(record, anomaly)
+        or _seen_from_outside(record, anomaly)
+    )
+
+
+_FROM_OUTSIDE: dict[Rule, str] = {
+    losses.discarded_writes: "majority-commit",
+    losses.not_on_disk: "leader-completeness",
+    losses.crash_before_replication: "majority-commit",
+    requests.applied_twice: "",
+    requests.sent_again: "",
+    servers.elections_while_cut_off: "",
+    servers.exits: "",
+    servers.logged_error: "",
+    servers.counter_in_memory: "leader-completeness",
+    requests.expired_lock: "",
+    # An old leader can return anything, so the later rules fit its answers only by chance.
+    old_data.old_leader: "",
+    old_data.discarded_value: "",
+    requests.refused_but_applied: "",
+    old_data.old_copy: "",
+}
+"""The rules for the history and the faults → the check of traces whose pass refutes the rule."""
+
+
+def _seen_from_outside(record: RunRecord, anomaly: Anomaly) -> Cause:
+    results = record.results if record.traces else ()
+    passed = {it.checker for it in results if it.word == Verdict.VALID.value}
+    record, anomaly = in_single_steps(record, anomaly)
+    found = (rule(record, anomaly) for rule, check in _FROM_OUTSIDE.items() if check not in passed)
+    cause = next(filter(None, found), Cause())
+    # Old data is only a symptom of unreplicated writes. Any transaction would count as a write.
+    is_open = cause.id in ("", causes.OLD_LEADER, causes.LAGGING_FOLLOWER)
+    if is_open and not anomaly.transactions and losses.acknowledged_while_cut_off(record, anomaly):
+        return replace(cause, id=causes.UNREPLICATED)
+    return cause
+
+
+def _first_breach(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the traces show the step at which a node first broke a rule of Raft or of storage."""
+    if not record.traces:
+        return None
+    from harness.checker.diagnosis.diagnose import diagnose  # `harness check` starts sooner
+
+    if (cause := diagnose(record, anomaly)) is None:
+        return None
+    is_from_log = cause.id in (causes.EXITS, findings.SERVER_CRASHED)
+    doubt = () if is_from_log else doubts(record, cause.at_ns or 0)
+    logged = servers.exits(record, anomaly) or Cause()
+    return replace(cause, evidence=(*cause.evidence, *doubt, *logged.evidence))
+
+
+def _first_violation(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the traces show no such step, but violate an invariant no later than the anomaly."""
+    until_ns = (anomaly.at_ns or 0) + record.uncertainty_ns
+    for first in in_traces(record):
+        at_ns, is_same = first.at_ns or 0, first.kind == anomaly.kind
+        # An election without a pre-vote only disturbs the leader, so it explains nothing else.
+        if is_same or (at_ns <= until_ns and first.kind != findings.NO_PRE_VOTE):
+            evidence = [*_seen_from_outside(record, anomaly).evidence]
+            if not is_same:
+                evidence.append(
+                    f"{first.sentence} This was the first violation inside the nodes, "
+                    f"{show_ms(max(0, at_ns))} into the run."
+                )
+            evidence += doubts(record, at_ns) if evidence else ()
+            name = causes.OF_TRACES.get(first.kind, first.kind)
+            return Cause(name, next(iter(first.nodes), None), at_ns, tuple(evidence))
+    return None

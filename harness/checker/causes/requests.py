@@ -1,0 +1,117 @@
+"""Rules for requests that took effect twice or despite a refusal, and for expired locks."""
+
+from __future__ import annotations
+
+from math import inf
+
+from harness.checker.causes.losses import (
+    ACCIDENT,
+)
+from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
+from harness.checker.checks.results import listed
+from harness.checker.explain.circumstances import (
+    acknowledged_changes,
+    named_by,
+    role_at,
+)
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.operations import Operation, Outcome
+from harness.core.protocols import Evidence, Limits
+from harness.core.run import RunRecord
+from harness.core.units import show_ms
+from harness.core.values import Value
+from harness.core.verdict import REPEATED, Anomaly, Verdict
+
+TWICE = (findings.SURPLUS, findings.DUPLICATE_ELEMENT, findings.DUPLICATE, findings.DELIVERED_TWICE)
+"""Findings that occur when a request takes effect twice."""
+
+EXPIRED = (
+    *(findings.TWO_HOLDERS, findings.TWO_HOLDERS_OF_ONE_LOCK),
+    *(findings.LOCK_LOST, findings.RELEASE_WITHOUT_LOCK),
+)
+"""Findings that occur when a lock expires."""
+
+RETRY_NS = 100_000_000
+"""Clients hardly ever send a request again after a shorter wait for the answer."""
+
+
+def applied_twice(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a client sent a request again, so the log contains it twice."""
+    if anomaly.kind not in TWICE:
+        return None
+    on_key = [it for it in acknowledged_changes(record) if it.call.key == anomaly.key]
+    places: dict[Value, Operation] = {it.position: it for it in on_key if it.position is not None}
+    found = (result.figures.get(REPEATED) for result in record.results)
+    pairs = [pair for pairs in found if isinstance(pairs, tuple) for pair in pairs]
+    for pair in pairs:
+        first, second = pair if isinstance(pair, tuple) else (None, None)
+        item = next((places[it] for it in (second, first) if it in places), None)
+        if item is not None and item.start <= (anomaly.at_ns or 0):
+            active = [f"{it.kind} {it.id}" for it in record.faults if it.in_force(item.start)]
+            during = f" during {listed(active)}" if active else ""
+            words = (
+                f"“{item.words()}” was sent again after no answer had come{during}. The log has it "
+                f"twice, as entries {first} and {second}, and it took effect both times."
+            )
+            return Cause(causes.APPLIED_TWICE, item.node, item.start, (words,))
+    return None
+
+
+def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the requests that took effect twice are those that waited longest for an answer."""
+    if anomaly.kind not in (findings.DUPLICATE_ELEMENT, findings.DELIVERED_TWICE):
+        return None
+
+    def waited_ns(item: Operation) -> float:
+        return inf if item.end is None else item.end - item.start
+
+    found = [it for result in record.results for it in result.anomalies if it.kind == anomaly.kind]
+    adds = [
+        [it for it in named_by(record, one) if it.call.function.blind] for one in found or [anomaly]
+    ]
+    longest = [max(map(waited_ns, some)) for some in adds if some]
+    least = min(longest, default=0)
+    waits = [waited_ns(it) for it in record.history.operations if it.call.function.blind]
+    share = sum(it >= least for it in waits) / max(1, len(waits))
+    if least < RETRY_NS or share ** len(longest) > ACCIDENT:
+        return None
+    how = (
+        "got no answer" if least == inf else f"waited {show_ms(int(least))} or longer for an answer"
+    )
+    words = (
+        f"What took effect twice are requests that {how}. The client, its library or a node "
+        "probably sent them again."
+    )
+    return Cause(causes.APPLIED_TWICE, None, anomaly.at_ns, (words,))
+
+
+def expired_lock(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a client lost its lock, but all fencing tokens are correct, as with leases."""
+    if anomaly.kind not in EXPIRED or not record.history.called().keys() <= FUNCTIONS:
+        return None
+    if LeaseCheck().check(Evidence(record.history), Limits()).verdict is not Verdict.VALID:
+        return None
+    option = "--workload" if record.plan else "--model"
+    words = (
+        "The lock expired or was lost. All fencing tokens grew correctly. If your locks may "
+        f"expire, pass {option} lease."
+    )
+    return Cause(causes.EXPIRED_LOCK, None, anomaly.at_ns, (words,))
+
+
+def refused_but_applied(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a leader refused a request when it stepped down, but the request took effect.
+
+    This is possible because other nodes had already received the request.
+    """
+    for item in named_by(record, anomaly):
+        if item.outcome is Outcome.FAIL and item.node and item.end:
+            before, after = (role_at(record, item.node, at) for at in (item.start, item.end))
+            if before and after and before.role == "leader" != after.role:
+                words = (
+                    f"{item.node} refused “{item.words()}” when it stopped being the leader. Other "
+                    "nodes had already received it, and it took effect."
+                )
+                return Cause(causes.REFUSED_BUT_APPLIED, item.node, item.end, (words,))
+    return None

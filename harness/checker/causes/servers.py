@@ -1,0 +1,104 @@
+"""Rules for servers that exit, forget their data or disturb the leader."""
+
+from __future__ import annotations
+
+import re
+
+from harness.checker.checks.results import listed
+from harness.checker.explain.circumstances import (
+    cut_off_since,
+    named_by,
+)
+from harness.checker.explain.durability import DAMAGE, crashes_of_all
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.faults import Effect, FaultRecord
+from harness.core.last_words import fatal_line, quoted
+from harness.core.run import RunRecord
+from harness.core.units import show_ms
+from harness.core.verdict import Anomaly
+
+STALLS = (findings.NO_PROGRESS_AFTER_THE_HEAL, findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE)
+
+LAST_WORDS = 180
+"""A cause quotes at most this many characters of a line in a server's log."""
+
+_FOLDERS = re.compile(r"(?<!\S)/(?:[^\s/]+/){3,}")
+"""The folders of a long path, which would leave no room for the error."""
+
+
+def lost_disk(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a node lost its disk and rejoined with its old identity."""
+    if anomaly.kind not in (findings.COMMITTED_ENTRY_FORGOTTEN, findings.TERM_WENT_BACK):
+        return None
+    node, at_ns = _node(anomaly), anomaly.at_ns or 0
+    before = (it for it in record.faults if (it.began_ns or 0) <= at_ns)
+    emptied = (it for it in before if node in it.nodes_with(Effect.DISK_EMPTIED))
+    if not (lost := [it for it in emptied if node not in it.nodes_with(Effect.VOTE_LOST)]):
+        return None
+    words = (
+        f"{node} lost its disk ({lost[-1].id}) and rejoined as the same member, not as a new one. "
+        "The votes and entries that it had confirmed before are gone."
+    )
+    return Cause(causes.LOST_DISK, node, at_ns, (words,))
+
+
+def elections_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a node that was cut off started one election after the other."""
+    node, at_ns = _node(anomaly), anomaly.at_ns or 0
+    since = cut_off_since(record, node or "", at_ns)
+    if anomaly.kind != findings.NO_PRE_VOTE or since is None:
+        return None
+    words = (
+        f"{node} had been cut off from the majority for {show_ms(at_ns - since)}. When it is "
+        "connected again, its higher term makes the leader step down."
+    )
+    return Cause(findings.NO_PRE_VOTE, node, at_ns, (words,))
+
+
+def exits(_record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a server exits after each start. Its log gives the reason."""
+    if anomaly.kind != findings.DOES_NOT_START_AGAIN or not anomaly.steps:
+        return None
+    reason = _FOLDERS.sub("…/", anomaly.steps[-1])
+    reason = reason if len(reason) <= LAST_WORDS else f"{reason[: LAST_WORDS - 1]}…"
+    words = f"The server on {_node(anomaly) or 'a node'} exits on its own; {reason}"
+    return Cause(causes.EXITS, _node(anomaly), anomaly.at_ns, (words,))
+
+
+def logged_error(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: the system does not serve, and a server has logged a fatal error."""
+    found = {}
+    for node, log in record.logs.items() if anomaly.kind in STALLS else ():
+        lines = log.splitlines()
+        if (place := fatal_line(lines)) is not None:
+            found[node] = f"{node} logged “{quoted(lines[place])}”."
+    words = " ".join([*found.values()][:3])
+    return Cause(node=next(iter(found)), evidence=(words,)) if found else None
+
+
+def counter_in_memory(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: ids or tokens repeat or go back, and each time all servers were down in between."""
+    kinds = (findings.ID_GIVEN_TWICE, findings.TOKEN_GIVEN_TWICE, findings.TOKEN_WENT_BACK)
+    if anomaly.kind not in kinds or any(it.spans(*DAMAGE) for it in record.faults):
+        return None
+    crashes = crashes_of_all(record)
+
+    def between(one: Anomaly) -> FaultRecord | None:
+        ends = [it.end or 0 for it in named_by(record, one)] or [0]
+        return next((fault for at, fault in crashes if min(ends) < at < max(ends)), None)
+
+    alike = (it for result in record.results for it in result.anomalies if it.kind in kinds)
+    crash = between(anomaly)
+    if crash is None or not all(map(between, alike)):
+        return None
+    crashed = listed(sorted(crash.nodes_with(Effect.DOWN)))
+    words = (
+        f"In between, {crashed} crashed ({crash.id}), and no other node took "
+        "over. The servers keep their counter only in memory, or do not sync it to disk."
+    )
+    return Cause(causes.NOT_ON_DISK, None, crash.began_ns, (words,))
+
+
+def _node(anomaly: Anomaly) -> str | None:
+    return next(iter(anomaly.nodes), None)

@@ -1,0 +1,27 @@
+"""Adds the likely cause to the verdict of a run. Reports show only what the record has."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from harness.checker.causes.likely import likely_cause
+from harness.core.run import RunRecord
+from harness.core.verdict import gravest
+
+
+def with_cause(record: RunRecord, *, store: bool = False) -> RunRecord:
+    """The record with the cause of its violation. With ``store``, verdict.json gets it too.
+
+    A stored cause is kept. If the search fails, the record says so, and the verdict stands.
+    """
+    if record.ending.cause is not None or not gravest(record.results):
+        return record
+    cause = record.extras.attempt("likely cause", lambda: likely_cause(record), None)
+    ending = replace(record.ending, cause=cause)
+    if store:
+        from harness.store.run import save_judgement  # Checking a file does not need the store.
+
+        with suppress(OSError):  # The verdict itself is already stored.
+            save_judgement(record.folder, ending, record.results, record.digest)
+    return replace(record, ending=ending)

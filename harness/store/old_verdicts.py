@@ -1,0 +1,31 @@
+"""Gives the verdicts of earlier versions the fields that they stated only in sentences."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from harness.core import findings
+from harness.core.errors import named_in
+from harness.core.verdict import Anomaly, ExitCode
+from harness.store.layout import Judgement
+
+
+def completed(old: Judgement, nodes: Sequence[str]) -> Judgement:
+    """A verdict with ``nodes`` and ``unserved``. One that was stored with them is unchanged."""
+    if old.names_nodes:
+        return old
+
+    def complete(it: Anomaly) -> Anomaly:
+        if it.kind in (findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL):
+            unserved = "read" if named_in(it.sentence, ("reads", "no read")) else "write"
+            return replace(it, nodes=named_in(it.sentence, nodes), unserved=unserved)
+        if it.moments or it.kind in (findings.SERVER_CRASHED, findings.DOES_NOT_START_AGAIN):
+            return replace(it, nodes=tuple(one for one in it.sentence.split() if one in nodes)[:1])
+        return it
+
+    ending = old.ending
+    if ending.exit_code is ExitCode.ENVIRONMENT:
+        ending = replace(ending, nodes=named_in(ending.sentence, nodes))
+    results = (replace(it, anomalies=tuple(map(complete, it.anomalies))) for it in old.results)
+    return replace(old, ending=ending, results=tuple(results))
