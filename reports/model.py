@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.checker.explain.circumstances import circumstances, culprit_of
-from harness.checker.explain.disk_faults import restarted_by
 from harness.core.causes import Cause
+from harness.core.circumstances import circumstances, culprit_of, restarted_by
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
@@ -16,7 +15,7 @@ from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
-from harness.core.verdict import OBJECT_PROMISES, Anomaly, CheckResult, Verdict, gravest
+from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.reports.commands import Command, commands_for
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.isolation import Isolation, Proof, isolation_of
@@ -30,43 +29,6 @@ from harness.reports.words import (
     path_words,
     shorten,
 )
-
-PROMISES = {
-    **{
-        name: f"{words[:1].upper()}{words[1:]}."
-        for name, words in (*OBJECT_PROMISES.items(), *ISOLATION_LEVELS.items())
-    },
-    "answered-alone": "A node serves no operation while it has no path to a majority.",
-    "append": "A list has every acknowledged element once, and all clients see the same order.",
-    "availability": "A cluster with a healthy and connected majority acknowledges writes.",
-    "bank": "The total of all accounts never changes, and no balance is negative.",
-    "counter": "A read counts all acknowledged additions, and nothing that was not added.",
-    "counter-in-the-end": "The final reads count all acknowledged additions, "
-    "and nothing that was not added.",
-    "critical-errors": "Each key has one row, each value has its form, and no table is gone.",
-    "crashes": "A server ends only if a fault ends it or gives it a reason to exit.",
-    "echo": "Every answer is equal to its request.",
-    "leader-completeness": "A committed entry never changes, and every later leader has it.",
-    "lease": "Each holder of a lock gets a higher token than the last.",
-    "liveness": "Reads and writes that worked before the faults work again after them.",
-    "lock": "A lock has one holder at a time, and each holder gets a higher token than the last.",
-    "log-matching": "If two logs have the same entry at an index, all entries before it are equal.",
-    "majority-commit": "A write is on disk at a majority of the nodes before it is acknowledged.",
-    "monotonic-state": "The term, vote, commit index and state of a node never go back.",
-    "one-leader": "A term has at most one leader.",
-    "order-hints": "The revisions in the answers agree with the order of the operations.",
-    "outages": "Without a fault, reads and writes never stop for longer than the limit.",
-    "pre-vote": "A node starts an election only after a successful pre-vote.",
-    "queue": "Dequeues return each acknowledged element once, and nothing that was not enqueued.",
-    "set": "A read returns all elements acknowledged before it, and nothing that was not added.",
-    "set-in-the-end": "The final reads return all acknowledged elements, "
-    "and nothing that was not added.",
-    "state-machine-safety": "Nodes that applied the same log entries have the same state.",
-    "sums": "Each increment of a counter returns a higher number than the ones before it.",
-    "unique-ids": "No id is given out twice.",
-    "versions": "The version of an object changes with each new value, and never goes back.",
-}
-"""What each check expects of the system."""
 
 
 @dataclass(frozen=True, slots=True)

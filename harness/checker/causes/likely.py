@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from harness.checker.causes import losses, old_data, requests, servers
 from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
-from harness.checker.explain.circumstances import in_traces
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
 from harness.core.causes import Cause
+from harness.core.circumstances import in_traces
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, Verdict, gravest

@@ -8,15 +8,15 @@ from dataclasses import dataclass, replace
 from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.results import listed
 from harness.checker.checks.without_quorum import MARGIN_NS
-from harness.checker.explain.circumstances import (
+from harness.checker.explain.durability import crashes_that_lost_data, only_leader
+from harness.core import causes
+from harness.core.causes import Cause
+from harness.core.circumstances import (
     acknowledged_changes,
     end_of,
     how_ended,
     leaders_at,
 )
-from harness.checker.explain.durability import crashes_that_lost_data, only_leader
-from harness.core import causes
-from harness.core.causes import Cause
 from harness.core.columns import having
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from harness.checker.checks.results import listed
-from harness.checker.explain.circumstances import (
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.circumstances import (
+    STALLS,
     circumstances,
     culprit_of,
     cut_off_since,
@@ -13,8 +16,6 @@ from harness.checker.explain.circumstances import (
     role_at,
     shows_data,
 )
-from harness.core import causes, findings
-from harness.core.causes import Cause
 from harness.core.operations import Operation
 from harness.core.reachability import separates
 from harness.core.run import RoleSpan, RunRecord
@@ -97,7 +98,7 @@ def _missed_the_write(record: RunRecord, anomaly: Anomaly, culprit: Operation) -
 def old_leader(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a wrong read came from a leader that was cut off or replaced."""
     culprit = culprit_of(record, anomaly)
-    if not (culprit and culprit.node and shows_data(culprit)) or anomaly.unserved:
+    if not (culprit and culprit.node and shows_data(culprit)) or anomaly.kind in STALLS:
         return None
     role = role_at(record, culprit.node, end_of(culprit))
     if role and role.role == "leader" and (words := _cut_off_or_replaced(record, culprit, role)):

@@ -9,13 +9,13 @@ from harness.checker.causes.losses import (
 )
 from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
 from harness.checker.checks.results import listed
-from harness.checker.explain.circumstances import (
+from harness.core import causes, findings
+from harness.core.causes import Cause
+from harness.core.circumstances import (
     acknowledged_changes,
     named_by,
     role_at,
 )
-from harness.core import causes, findings
-from harness.core.causes import Cause
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord

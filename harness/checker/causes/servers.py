@@ -5,20 +5,19 @@ from __future__ import annotations
 import re
 
 from harness.checker.checks.results import listed
-from harness.checker.explain.circumstances import (
-    cut_off_since,
-    named_by,
-)
 from harness.checker.explain.durability import DAMAGE, crashes_of_all
 from harness.core import causes, findings
 from harness.core.causes import Cause
+from harness.core.circumstances import (
+    STALLS,
+    cut_off_since,
+    named_by,
+)
 from harness.core.faults import Effect, FaultRecord
 from harness.core.last_words import fatal_line, quoted
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
-
-STALLS = (findings.NO_PROGRESS_AFTER_THE_HEAL, findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE)
 
 LAST_WORDS = 180
 """A cause quotes at most this many characters of a line in a server's log."""

@@ -13,7 +13,7 @@ from functools import cached_property
 from harness.checker.checks.healthy_majority import Window
 from harness.core.protocols import Evidence
 from harness.core.units import MILLISECOND
-from harness.traces.reader import merged
+from harness.traces.reader import TraceDamage, merged
 
 MOST_ENTRIES = 100_000
 """Only this many entries of one line count, because a damaged trace can have any numbers."""
@@ -40,7 +40,7 @@ class CatchingUp:
     def _received(self) -> list[tuple[int, str, object]]:
         found: list[tuple[int, str, object]] = []
         # The checks of the traces report damage.
-        with suppress(OSError, LookupError, TypeError, ValueError):
+        with suppress(TraceDamage, OSError):
             found.extend(self._read())
         return found
 
@@ -49,10 +49,11 @@ class CatchingUp:
         written: dict[tuple[int, int], int] = {}
         for line in merged(evidence.traces, clocks=evidence.clocks):
             t, fields = line.t - evidence.origin_ns, line.fields
-            if line.e == "message" and fields["kind"] == "snapshot" and "from" in fields:
-                yield t, line.node, ("piece", fields["index"], fields["offset"])
-            for first, last, term in fields["log"] if line.e == "durable" else ():
+            match fields:  # A flaw in another field must not turn a slow transfer into a violation.
+                case {"kind": "snapshot", "from": _, "index": int(index), "offset": int(offset)}:
+                    yield t, line.node, ("piece", index, offset)
+            for first, last, term in fields["log"] if line.e == "durable" and not line.flaw else ():
                 for index in range(first, last + 1)[-MOST_ENTRIES:]:
                     written.setdefault((index, term), t)
-                if t - written[last, term] > evidence.election_ms * MILLISECOND:
+                if t - written.get((last, term), t) > evidence.election_ms * MILLISECOND:
                     yield t, line.node, (last, term)

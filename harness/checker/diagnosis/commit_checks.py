@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import MOST, Breach, hint
-from harness.checker.explain.circumstances import end_of
 from harness.checker.transactions.steps import WRITES, steps_of
+from harness.core.circumstances import end_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.transactions import TXN

@@ -27,10 +27,10 @@ from harness.checker.diagnosis.rule import STEP_NS, Breach, Hint, Rules, Strengt
 from harness.checker.diagnosis.stalls import stalls
 from harness.checker.diagnosis.states import States
 from harness.checker.diagnosis.wire import Wire
-from harness.checker.explain.circumstances import culprit_of, in_traces, named_by
 from harness.checker.explain.doubts import first_crash
 from harness.core import findings
 from harness.core.causes import Cause
+from harness.core.circumstances import STALLS, culprit_of, in_traces, named_by
 from harness.core.gc_control import gc_disabled
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -42,7 +42,6 @@ MOST_LINES = 1_000_000
 FURTHER_LINES = 50_000
 """The number of lines that are read after a breach. They show which hints are no coincidence."""
 
-STALLS = (findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL)
 EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
 STALL_NS = 5 * SECOND
 """A stall is explained from the messages of at most this long."""

@@ -10,8 +10,8 @@ from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.requests import Requests
 from harness.checker.diagnosis.rule import STEP_NS, Breach, Hint, hint
 from harness.checker.diagnosis.states import States
-from harness.checker.explain.circumstances import culprit_of, end_of, named_by, role_at
 from harness.core import findings
+from harness.core.circumstances import culprit_of, end_of, named_by, role_at
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.verdict import Anomaly
 

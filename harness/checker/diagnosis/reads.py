@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from harness.checker.diagnosis.cluster import Cluster, Leader, Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import MOST, Breach, Hint, Rules, Strength, hint, names
-from harness.checker.explain.circumstances import end_of
+from harness.core.circumstances import end_of
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import show_ms

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from harness.checker.checks.results import listed
-from harness.checker.explain.circumstances import restarted_by  # noqa: F401
 from harness.core.faults import Effect, EffectSpan, FaultRecord
 from harness.core.run import RunRecord
 

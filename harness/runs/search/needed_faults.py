@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.checker.explain.circumstances import restarted_by
+from harness.core.circumstances import restarted_by
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND

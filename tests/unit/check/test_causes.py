@@ -12,14 +12,14 @@ import pytest
 
 from harness.checker.causes.likely import likely_cause
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.explain.circumstances import (
+from harness.core import causes as ids
+from harness.core.circumstances import (
     circumstances,
     culprit_of,
     cut_off_since,
     leaders_at,
     role_at,
 )
-from harness.core import causes as ids
 from harness.core.faults import FaultRecord
 from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from harness.core import findings
 from harness.core.columns import having, of_form
 from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import Operation, Outcome
@@ -12,10 +13,8 @@ from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
 
-READS = frozenset({"read", "get", "snapshot", "dequeue"})
-
-CRASHING = {"kill": "killed", "power": "powered off"}
-"""Faults that end a server → the word that describes its node in a sentence."""
+STALLS = (findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL)
+"""The findings about calls that were not served."""
 
 
 def how_ended(fault: FaultRecord) -> str:
