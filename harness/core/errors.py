@@ -36,6 +36,9 @@ class EnvironmentFailure(HarnessError):
 class NodeFailure(EnvironmentFailure):
     """A node did not start, or ended unexpectedly. The message includes the end of its log."""
 
+    unserved = ""
+    """``read`` if the nodes run and have a leader, but some of them serve no reads."""
+
 
 class LoadOver(EnvironmentFailure):
     """The load ended while a fault still waited for a leader or a server."""

@@ -55,7 +55,7 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
             excuse = "--recovery-timeout 0 left no time for an answer"
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
-        return await _no_recovery(injector, limit_s, words)
+        return await _no_recovery(injector, limit_s, words, failure.unserved)
     waited_ms = round((journal.now() - began_ns) / 1e6)
     return CheckResult(
         checker=LIVENESS,
@@ -65,7 +65,9 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
     )
 
 
-async def _no_recovery(injector: Injector, limit_s: float, words: str) -> CheckResult:
+async def _no_recovery(
+    injector: Injector, limit_s: float, words: str, unserved: str
+) -> CheckResult:
     """The violation, for a cluster that does not serve although the harness has done its part."""
     cluster, records = injector.cluster, injector.records.values()
     kind, steps = findings.NO_PROGRESS_AFTER_THE_HEAL, tuple[str, ...]()
@@ -85,7 +87,9 @@ async def _no_recovery(injector: Injector, limit_s: float, words: str) -> CheckR
             sentence = f"{node} {kind}{after}"
             steps = (f"{sentence}.", _last_words(cluster, node))
             break
-    anomaly = Anomaly(kind, sentence, at_ns=injector.journal.now(), steps=steps, nodes=nodes)
+    anomaly = Anomaly(
+        kind, sentence, at_ns=injector.journal.now(), steps=steps, nodes=nodes, unserved=unserved
+    )
     figures = {"not_undone": tuple(it.id for it in left)}
     return CheckResult(LIVENESS, Verdict.INVALID, reason, (anomaly,), figures)
 

@@ -42,19 +42,27 @@ async def await_leader(
     Raises:
         NodeFailure: this did not happen in time. The message has the last problem.
     """
+    unserved = ""
 
     async def problem() -> str:
+        nonlocal unserved
         running = await running_nodes(cluster)
         statuses = await target.statuses(cluster, STATUS_S)
+        unserved = ""
         for node in running:
             if node not in statuses:
                 return f"{node} does not answer{log_tail(cluster, node)}"
         leaders = {status.leader for status in statuses.values()}
         if len(leaders) != 1 or None in leaders:
             return no_common_leader(statuses, "no node runs")
+        unserved = "read"
         return "; ".join(filter(None, await asyncio.gather(*map(serves, running))))
 
-    await await_ready(problem, timeout_s)
+    try:
+        await await_ready(problem, timeout_s)
+    except NodeFailure as failure:
+        failure.unserved = unserved
+        raise
 
 
 def no_common_leader(statuses: Mapping[str, NodeStatus], reason: str) -> str:

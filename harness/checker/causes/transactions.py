@@ -59,7 +59,7 @@ def in_single_steps(record: RunRecord, anomaly: Anomaly) -> tuple[RunRecord, Ano
         read = next(it for it in steps[misses[0].before] if it.call.f == "read")
         before = tuple(it.index for it in named if it.end is not None and it.end < read.start)
         single = replace(single, kind=findings.STALE_READ, operations=before, culprit=read.index)
-    return replace(record, history=history), single
+    return replace(record, history=history, model=None), single
 
 
 def _steps(transaction: Operation, indexes: Iterator[int]) -> Iterator[Operation]:
