@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Sequence
 from typing import BinaryIO, Literal, TypeAlias
 
-from harness.checker.models.model import Builtin
+from harness.checker.model import Builtin
 from harness.checker.search.problem import Problem
 from harness.checker.transactions.levels import Level
 from harness.core.operations import Operation

@@ -17,10 +17,10 @@ from math import inf
 from typing import cast
 from unittest.mock import patch
 
-from harness.checker import check, parse_model, verify_witness
+from harness.checker import check, objects, parse_model, verify_witness
 from harness.checker.checks.linearizability import When
 from harness.checker.checks.stale_reads import delays
-from harness.checker.models.model import (
+from harness.checker.model import (
     Action,
     Choice,
     Model,
@@ -30,7 +30,7 @@ from harness.checker.models.model import (
     any_state,
     no_shape,
 )
-from harness.checker.search import native, objects
+from harness.checker.search import native
 from harness.checker.search.engines import ENGINES, present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING

@@ -20,8 +20,8 @@ from harness.checker import parse_model
 from harness.checker.levels import prepared
 from harness.checker.levels.counterexample import counterexample
 from harness.checker.levels.decide import satisfies, violation
+from harness.checker.model import Model, State
 from harness.checker.models.initial_states import own_work
-from harness.checker.models.model import Model, State
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.operations import MISMATCH, Call, Operation, Outcome
 from harness.core.protocols import Limits

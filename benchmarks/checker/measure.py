@@ -19,7 +19,7 @@ from typing import ParamSpec, TypeVar
 
 from benchmarks.checker.families import Family
 from harness.checker.checks.linearizability import Judged, judge_all
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget
 from harness.core.operations import Complete, Completion, History, Invoke

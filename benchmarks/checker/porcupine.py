@@ -16,7 +16,7 @@ from pathlib import Path
 
 from benchmarks.checker.families import Family
 from benchmarks.checker.measure import ENOUGH_S, Measured, runs
-from harness.checker.models.model import Action, Model
+from harness.checker.model import Action, Model
 from harness.checker.models.registry import parse_model
 from harness.core.errors import UsageError
 from harness.core.operations import History, Outcome

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
-from harness.checker.models.model import Choice, Model, Refused, State
+from harness.checker.model import Choice, Model, Refused, State
 from harness.checker.models.registry import parse_model
 from harness.checker.search.engines import by_python
 from harness.checker.search.limits import Budget, LimitReached

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// Stands for a state, an event or a step that does not exist.
 pub const NONE: u32 = u32::MAX;
 
-/// How the actions of a class treat the state. `harness.checker.models.model.Kind` has the same
+/// How the actions of a class treat the state. `harness.checker.model.Kind` has the same
 /// kinds with the same numbers, and explains them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Kind {

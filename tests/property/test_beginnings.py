@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model, verify_witness
-from harness.checker.models.model import State
+from harness.checker.model import State
 from harness.checker.search.engines import present
 from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict

@@ -12,10 +12,10 @@ import pytest
 from benchmarks.checker import clients
 from benchmarks.checker.things import KeyValue, Members, Queue
 from harness.checker import parse_model, verify_witness
+from harness.checker.objects import judge_all
 from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
-from harness.checker.search.objects import judge_all
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
 

@@ -10,8 +10,8 @@ from harness.checker import parse_model
 from harness.checker.levels import window
 from harness.checker.levels.decide import satisfies
 from harness.checker.levels.strength import WEAKER
+from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.objects import judge
 from harness.core.protocols import Limits
 from tests.fuzz_checker import SUBJECTS, random_history
 

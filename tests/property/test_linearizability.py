@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
 from harness.checker.explain.possible_states import UNCLEAR
-from harness.checker.models.model import Action, Choice, Kind, Model, Refused, Shape, State
+from harness.checker.model import Action, Choice, Kind, Model, Refused, Shape, State
 from harness.checker.search.problem import to_problem
 from harness.core.operations import History, Operation
 from harness.core.verdict import Verdict

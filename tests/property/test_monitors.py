@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from harness.checker import parse_model, verify_witness
 from harness.checker.checks.linearizability import judge
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.search import native
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.monitors import monitored, queues, registers, sets

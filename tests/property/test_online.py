@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from harness.checker import parse_model
 from harness.checker.checks.linearizability import judge
 from harness.checker.live import LiveCheck, LiveVerdict
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.search.antichain import search
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import partition

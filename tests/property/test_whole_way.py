@@ -25,8 +25,8 @@ from hypothesis import HealthCheck, Phase, assume, given, seed, settings
 from hypothesis import strategies as st
 
 from harness import reports
+from harness.checker.anomalies.results import anomaly
 from harness.checker.checks.registry import TRACED, checks_for_promise
-from harness.checker.checks.results import anomaly
 from harness.checker.models.registry import MODELS
 from harness.core.errors import UsageError
 from harness.core.findings import BUILT_IN

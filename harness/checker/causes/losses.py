@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.checker.anomalies.results import listed
+from harness.checker.causes.durability import crashes_that_lost_data, only_leader
 from harness.checker.checks.endings import losses_of_run
-from harness.checker.checks.results import listed
 from harness.checker.checks.without_quorum import MARGIN_NS
-from harness.checker.explain.durability import crashes_that_lost_data, only_leader
 from harness.core import causes
 from harness.core.causes import Cause
 from harness.core.circumstances import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.circumstances import (

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from math import inf
 
+from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import (
     ACCIDENT,
 )
 from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
-from harness.checker.checks.results import listed
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.circumstances import (

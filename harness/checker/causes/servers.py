@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from harness.checker.checks.results import listed
-from harness.checker.explain.durability import DAMAGE, crashes_of_all
+from harness.checker.anomalies.results import listed
+from harness.checker.causes.durability import DAMAGE, crashes_of_all
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.circumstances import (

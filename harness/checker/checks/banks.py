@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from harness.checker.anomalies.losses import Loss, last_reads, node_of, summed
+from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, result_of
 from harness.checker.checks.grow_only import by_key
-from harness.checker.checks.losses import Loss, last_reads, node_of, summed
-from harness.checker.checks.results import anomaly, counted, in_key, of_key, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.operations import Call, Operation, Outcome

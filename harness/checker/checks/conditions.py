@@ -14,8 +14,8 @@ from itertools import accumulate, pairwise
 from math import inf
 from typing import NamedTuple
 
-from harness.checker.checks.results import anomaly, in_key
-from harness.checker.checks.writes import written_value
+from harness.checker.anomalies.results import anomaly, in_key
+from harness.checker.anomalies.writes import written_value
 from harness.core import findings
 from harness.core.operations import PLAIN_READS, Operation, Versions
 from harness.core.values import Value

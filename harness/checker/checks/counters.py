@@ -22,9 +22,16 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import cast
 
+from harness.checker.anomalies.losses import (
+    Loss,
+    last_reads,
+    loss_words,
+    node_of,
+    successful,
+    summed,
+)
+from harness.checker.anomalies.results import anomaly, counted, result_of
 from harness.checker.checks.grow_only import by_key
-from harness.checker.checks.losses import Loss, last_reads, loss_words, node_of, successful, summed
-from harness.checker.checks.results import anomaly, counted, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import between, counts, having, of_form

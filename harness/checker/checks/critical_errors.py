@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.checks.results import anomaly, counted, result_of
+from harness.checker.anomalies.results import anomaly, counted, result_of
 from harness.core.columns import of_form
 from harness.core.findings import IMPOSSIBLE_ANSWER
 from harness.core.operations import CRITICAL, Outcome

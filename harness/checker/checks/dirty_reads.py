@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from harness.checker.checks.losses import last_reads
-from harness.checker.checks.results import anomaly, counted, of_key
-from harness.checker.checks.writes import WRITES, may_be_last, read_value, written_value
+from harness.checker.anomalies.losses import last_reads
+from harness.checker.anomalies.results import anomaly, counted, of_key
+from harness.checker.anomalies.writes import WRITES, may_be_last, read_value, written_value
 from harness.core import findings
 from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value, show

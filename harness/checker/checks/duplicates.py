@@ -5,9 +5,9 @@ The model of a set compares sets, so the search for a legal order does not see s
 
 from __future__ import annotations
 
+from harness.checker.anomalies.results import counted, result_of
 from harness.checker.checks.elements import duplicates
 from harness.checker.checks.grow_only import by_key, growth
-from harness.checker.checks.results import counted, result_of
 from harness.core.columns import counts, of_form
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits

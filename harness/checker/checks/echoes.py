@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from harness.checker.anomalies.results import anomaly, counted, result_of
 from harness.checker.checks.grow_only import by_key
-from harness.checker.checks.results import anomaly, counted, result_of
 from harness.core import findings
 from harness.core.operations import Outcome
 from harness.core.protocols import Evidence, Limits

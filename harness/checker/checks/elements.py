@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 
+from harness.checker.anomalies.losses import Loss, loss_words, node_of, summed
+from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, repeated, result_of
 from harness.checker.checks.grow_only import GrowOnly, Read, by_key, growth
-from harness.checker.checks.losses import Loss, loss_words, node_of, summed
-from harness.checker.checks.results import anomaly, counted, in_key, of_key, repeated, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.operations import Operation

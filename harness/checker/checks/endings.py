@@ -12,10 +12,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeAlias
 
-from harness.checker.checks import banks, counters, elements, grow_only, queues, writes
+from harness.checker.anomalies import writes
+from harness.checker.anomalies.losses import Loss, successful
+from harness.checker.anomalies.results import result_of
+from harness.checker.checks import banks, counters, elements, grow_only, queues
 from harness.checker.checks.dirty_reads import dirty_reads
-from harness.checker.checks.losses import Loss, successful
-from harness.checker.checks.results import result_of
 from harness.checker.models.guess import guess
 from harness.checker.models.registry import loss_checks
 from harness.checker.search.limits import Budget

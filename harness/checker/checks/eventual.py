@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
-from harness.checker.checks import writes
+from harness.checker.anomalies import writes
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.counters import CounterCheck
-from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.sets import SetCheck
 from harness.checker.models.registry import parse_model
 from harness.core import findings

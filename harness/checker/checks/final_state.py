@@ -2,7 +2,7 @@
 
 The search for a legal order does not find losses. For each key it stops at the first operation that
 has no legal order, and this is usually a stale read. Levels below linearizability even allow every
-final read to return old data. But a loss (:mod:`harness.checker.checks.losses`) violates every
+final read to return old data. But a loss (:mod:`harness.checker.anomalies.losses`) violates every
 level.
 """
 
@@ -12,11 +12,11 @@ from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import pairwise
 
+from harness.checker.anomalies.losses import KINDS, LOAD_READS, READ_BACK
+from harness.checker.anomalies.writes import WRITES
 from harness.checker.checks import endings
 from harness.checker.checks.linearizability import check, with_violations
-from harness.checker.checks.losses import KINDS, LOAD_READS, READ_BACK
 from harness.checker.checks.stale_reads import delays
-from harness.checker.checks.writes import WRITES
 from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
 from harness.core.columns import by_key

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from harness.checker.checks.losses import last_reads, successful
+from harness.checker.anomalies.losses import last_reads, successful
 from harness.core import columns
 from harness.core.columns import distinct, having, latest, of_form, samples, unlisted
 from harness.core.errors import UsageError
@@ -50,7 +50,7 @@ class GrowOnly:
     Attributes:
         refused: elements of refused calls. Another call may have added them.
         last: the reads that show the final state
-            (:func:`~harness.checker.checks.losses.last_reads`).
+            (:func:`~harness.checker.anomalies.losses.last_reads`).
         lost: acknowledged elements that are in none of the last reads.
         missing: acknowledged elements that are in some of the last reads, but not in all.
         timed: whether the history has real times. If not, the sentences have no durations.

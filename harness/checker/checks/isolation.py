@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from harness.checker.anomalies.results import counted
 from harness.checker.checks.linearizability import explaining
-from harness.checker.checks.results import counted
 from harness.checker.search.limits import LimitReached
 from harness.checker.transactions.isolation import Isolation
 from harness.core.errors import UsageError, unknown

@@ -8,16 +8,16 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeVar, cast
 
-from harness.checker.checks.results import counted, in_key, listed
+from harness.checker.anomalies.results import counted, in_key, listed
+from harness.checker.anomalies.writes import ending, losses
 from harness.checker.checks.stale_reads import delays
-from harness.checker.checks.writes import ending, losses
 from harness.checker.explain.violation import Violation
-from harness.checker.models.model import Action, Model, State
+from harness.checker.model import Action, Model, State
 from harness.checker.models.registry import parse_model
+from harness.checker.objects import Judged, judge, judge_all, returned
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget
 from harness.checker.search.native import MISSING
-from harness.checker.search.objects import Judged, judge, judge_all, returned
 from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.extras import Extras

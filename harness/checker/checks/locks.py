@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import cast
 
+from harness.checker.anomalies.losses import successful
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.grow_only import by_key
-from harness.checker.checks.losses import successful
-from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import of_form, samples

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from harness.checker.anomalies.results import listed
 from harness.checker.checks.appends import AppendCheck
 from harness.checker.checks.availability import AvailabilityCheck
 from harness.checker.checks.banks import BankCheck
@@ -16,7 +17,6 @@ from harness.checker.checks.eventual import EventualCheck
 from harness.checker.checks.isolation import IsolationCheck, level_of_transactions
 from harness.checker.checks.locks import LeaseCheck, LockCheck
 from harness.checker.checks.queues import QueueCheck
-from harness.checker.checks.results import listed
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from harness.checker.checks.results import anomaly, counted, in_key, result_of
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.core import findings
 from harness.core.columns import Columns, by_key, of_form
 from harness.core.operations import CHANGES, PLAIN_READS, Operation, Outcome

@@ -22,9 +22,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
+from harness.checker.anomalies.results import anomaly
 from harness.checker.checks.elements import GrowOnlyCheck
 from harness.checker.checks.grow_only import GrowOnly
-from harness.checker.checks.results import anomaly
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.values import show

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 from typing import cast
 
-from harness.checker.checks.writes import WRITES, read_value, written_value
+from harness.checker.anomalies.writes import WRITES, read_value, written_value
 from harness.core.columns import Columns, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value

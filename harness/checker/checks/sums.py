@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from harness.checker.checks.results import anomaly, counted, of_key, result_of
+from harness.checker.anomalies.results import anomaly, counted, of_key, result_of
 from harness.core import findings
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 
-from harness.checker.checks.losses import successful
-from harness.checker.checks.results import anomaly, counted, in_key, result_of
+from harness.checker.anomalies.losses import successful
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.levels import Level, levels_for
 from harness.core import findings

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.grow_only import by_key
-from harness.checker.checks.results import anomaly, counted, in_key, result_of
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.operations import Operation, Outcome

@@ -20,8 +20,8 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from math import inf
 from typing import NamedTuple
 
+from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, result_of
 from harness.checker.checks.conditions import ignored_conditions
-from harness.checker.checks.results import anomaly, counted, in_key, of_key, result_of
 from harness.core import findings
 from harness.core.operations import PLAIN_READS, Operation, Outcome, Versions
 from harness.core.protocols import Evidence, Limits

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.checker.checks.results import anomaly, counted, result_of
+from harness.checker.anomalies.results import anomaly, counted, result_of
 from harness.core import findings
 from harness.core.columns import FOREVER, between, of_form
 from harness.core.faults import Effect, FaultRecord

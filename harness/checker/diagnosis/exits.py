@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import PurePath
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Node, Step
 from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.file_mistakes import losses, rejected

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.files import File, Files
 from harness.checker.diagnosis.rule import Hint, hint

@@ -14,8 +14,8 @@ from harness.checker.diagnosis.cluster import Cluster
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import Breach, hint
 from harness.checker.models.registry import MODELS, parse_model
+from harness.checker.objects import Judged, judge
 from harness.checker.search.limits import Budget
-from harness.checker.search.objects import Judged, judge
 from harness.core.circumstances import end_of
 from harness.core.errors import UsageError
 from harness.core.operations import Operation, Outcome

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Step
 from harness.checker.diagnosis.properties import Rule
 from harness.core.causes import Cause

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.diagnosis.cluster import Cluster, Node
 from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.properties import Rule

@@ -6,9 +6,9 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from harness.checker.checks.losses import last_reads
-from harness.checker.checks.results import repeated
-from harness.checker.models.model import Action, Model, Traffic
+from harness.checker.anomalies.losses import last_reads
+from harness.checker.anomalies.results import repeated
+from harness.checker.model import Action, Model, Traffic
 from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value, show

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from harness.checker.models.model import Traffic
+from harness.checker.model import Traffic
 from harness.core.values import Value
 
 

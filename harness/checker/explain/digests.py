@@ -12,9 +12,9 @@ from dataclasses import replace
 from types import MappingProxyType
 from typing import NamedTuple, cast
 
-from harness.checker.checks.losses import last_reads, successful
+from harness.checker.anomalies.losses import last_reads, successful
 from harness.checker.explain.excerpt import in_order_of_call
-from harness.checker.models.model import Model, only_values
+from harness.checker.model import Model, only_values
 from harness.core.columns import (
     between,
     counts,

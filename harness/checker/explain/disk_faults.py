@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.core.faults import Effect, EffectSpan, FaultRecord
 from harness.core.run import RunRecord
 

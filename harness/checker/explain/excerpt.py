@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
-from harness.checker.checks.writes import WRITES, ending
-from harness.checker.models.model import Model
+from harness.checker.anomalies.writes import WRITES, ending
+from harness.checker.model import Model
 from harness.core.columns import between, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value

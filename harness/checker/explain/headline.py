@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.checker.checks.losses import KINDS
-from harness.checker.checks.results import counted, stale_words
+from harness.checker.anomalies.losses import KINDS
+from harness.checker.anomalies.results import counted, stale_words
 from harness.core.columns import samples
 from harness.core.findings import STALE_READ, Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS

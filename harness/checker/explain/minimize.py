@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from harness.checker.explain.contradictions import in_collection, in_counter, in_other
-from harness.checker.models.model import Model
+from harness.checker.model import Model
+from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.objects import judge
 from harness.core.delta_debugging import minimize
 from harness.core.operations import Operation
 from harness.core.values import Value

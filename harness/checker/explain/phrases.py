@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.models.model import enumerated
+from harness.checker.model import enumerated
 from harness.core.operations import BUILT_IN, Operation, Outcome
 from harness.core.units import show_ms
 from harness.core.values import Value, show

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from itertools import islice, pairwise
 from math import inf
 
-from harness.checker.models.model import REGISTER, Choice, Kind, Model, Refused, State, any_state
+from harness.checker.model import REGISTER, Choice, Kind, Model, Refused, State, any_state
 from harness.checker.search import native
 from harness.checker.search.antichain import Antichain, search
 from harness.checker.search.limits import Budget, LimitReached

@@ -19,7 +19,7 @@ from harness.checker.explain.possible_states import (
     longest_order,
     possible_states,
 )
-from harness.checker.models.model import Model, State, no_traffic
+from harness.checker.model import Model, State, no_traffic
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.columns import having
 from harness.core.operations import Operation

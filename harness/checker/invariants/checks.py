@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.checker.checks.results import counted, listed, sentence_of
+from harness.checker.anomalies.results import counted, listed, sentence_of
 from harness.checker.invariants.invariant import Invariant
 from harness.checker.invariants.watch import InvariantMonitor
 from harness.checker.search.limits import Budget, LimitReached

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.invariants.invariant import Invariant
 from harness.core import findings
 from harness.traces.node import NodeView

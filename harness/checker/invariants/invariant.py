@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from harness.checker.checks.results import SHOWN
+from harness.checker.anomalies.results import SHOWN
 from harness.core.verdict import Anomaly, Moment
 from harness.traces.node import NodeView
 from harness.traces.replay import Replay

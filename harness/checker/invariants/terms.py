@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from harness.checker.checks.results import counted
+from harness.checker.anomalies.results import counted
 from harness.checker.invariants.invariant import Invariant
 from harness.core import findings
 from harness.traces.node import NodeView

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
-from harness.checker.checks.results import in_key
+from harness.checker.anomalies.results import in_key
 from harness.checker.explain.minimize import smallest
 from harness.checker.explain.phrases import did, had_happened, step
 from harness.checker.levels.decide import Suspects, satisfies
@@ -21,7 +21,7 @@ from harness.checker.levels.version_graph import (
     shortest_cycle,
     version_graph,
 )
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.models.registry import parse_model
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem, partition, to_problem

@@ -16,8 +16,8 @@ from harness.checker.levels.precedences import as_numbers
 from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.search import has_order
 from harness.checker.levels.version_graph import shortest_cycle, version_graph
+from harness.checker.model import REGISTER, Kind, Model
 from harness.checker.models.initial_states import own_work
-from harness.checker.models.model import REGISTER, Kind, Model
 from harness.checker.models.registers import UNKNOWN_REGISTERS
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import Problem

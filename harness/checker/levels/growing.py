@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import precedences
-from harness.checker.models.model import Action
+from harness.checker.model import Action
 from harness.checker.search.problem import Problem
 from harness.core.values import Value
 

@@ -15,7 +15,7 @@ from functools import cache
 from itertools import accumulate
 from typing import NamedTuple
 
-from harness.checker.models.model import Kind
+from harness.checker.model import Kind
 from harness.checker.search.problem import Problem
 from harness.core.operations import Operation, Outcome
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.search.problem import Problem, to_problem
 from harness.core.columns import as_columns
 from harness.core.native import COMPILED

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from harness.checker.levels.precedences import precedences
 from harness.checker.levels.version_graph import VersionGraph
-from harness.checker.models.model import REGISTER, Kind
+from harness.checker.model import REGISTER, Kind
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem
 

@@ -17,7 +17,7 @@ from harness.checker.levels.counterexample import (
 from harness.checker.levels.decide import Suspects, violation
 from harness.checker.levels.prepared import Prepared, prepare
 from harness.checker.levels.window import window
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.extras import Extras
 from harness.core.operations import Operation

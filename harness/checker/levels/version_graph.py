@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import SESSION, precedences, precedes
-from harness.checker.models.model import REGISTER, Kind
+from harness.checker.model import REGISTER, Kind
 from harness.checker.search.problem import Problem
 
 INITIAL = -1

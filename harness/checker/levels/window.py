@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from harness.checker.models.model import Kind, Model
+from harness.checker.model import Kind, Model
+from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget
-from harness.checker.search.objects import judge_all
 from harness.core.columns import FOREVER, between, distinct, having, of_form
 from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Limits

@@ -1,5 +1,5 @@
 """Models: the sequential objects that histories are compared with."""
 
-from harness.checker.models.model import Action, Choice, Kind, Model, Refused, Shape, State
+from harness.checker.model import Action, Choice, Kind, Model, Refused, Shape, State
 
 __all__ = ["Action", "Choice", "Kind", "Model", "Refused", "Shape", "State"]

@@ -32,7 +32,7 @@ from functools import cache, partial, reduce
 from math import inf
 from typing import NamedTuple, TypeAlias, cast
 
-from harness.checker.models.model import UNSEEN, Action, Kind, Model, Shape, State
+from harness.checker.model import UNSEEN, Action, Kind, Model, Shape, State
 from harness.checker.models.registers import UNKNOWN_REGISTERS
 from harness.core.columns import between, distinct, having, of_form, unlisted
 from harness.core.operations import Operation, Outcome

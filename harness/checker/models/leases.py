@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.models.model import Action, Model, Refused, State
+from harness.checker.model import Action, Model, Refused, State
 from harness.checker.models.services import NEVER, fenced_lock
 from harness.core.operations import Operation, Outcome
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
 
-from harness.checker.models.model import (
+from harness.checker.model import (
     UNSEEN,
     Action,
     Kind,

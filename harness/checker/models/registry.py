@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from harness.checker.model import UNSEEN, Model, State
 from harness.checker.models import registers, services, structures
 from harness.checker.models.initial_states import (
     Candidates,
@@ -18,7 +19,6 @@ from harness.checker.models.initial_states import (
     without_appended,
 )
 from harness.checker.models.leases import lease
-from harness.checker.models.model import UNSEEN, Model, State
 from harness.checker.models.semaphores import semaphore
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.models.model import Action, Model, Refused, State
+from harness.checker.model import Action, Model, Refused, State
 
 
 def semaphore(name: str, permits: int) -> Model:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from harness.checker.models.model import (
+from harness.checker.model import (
     Action,
     Kind,
     Model,

@@ -10,8 +10,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from harness.checker.models.initial_states import observed_states
-from harness.checker.models.model import (
+from harness.checker.model import (
     UNSEEN,
     Action,
     Choice,
@@ -28,6 +27,7 @@ from harness.checker.models.model import (
     maximal,
     only_values,
 )
+from harness.checker.models.initial_states import observed_states
 from harness.checker.models.registers import (
     expected_and_new,
     growing_shape,

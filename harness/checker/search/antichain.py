@@ -82,7 +82,7 @@ from collections.abc import Iterator
 from copy import copy
 from typing import NamedTuple, Self
 
-from harness.checker.models.model import Kind
+from harness.checker.model import Kind
 from harness.checker.search.limits import Budget
 from harness.checker.search.problem import Problem, Solution
 from harness.checker.search.witness import Trail, linearization

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TypeAlias
 
-from harness.checker.models.model import Kind, Model, Shape, any_state
+from harness.checker.model import Kind, Model, Shape, any_state
 from harness.checker.search import native
 from harness.checker.search.antichain import search
 from harness.checker.search.limits import Budget

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 
-from harness.checker.models.model import (
+from harness.checker.model import (
     UNSEEN,
     Action,
     Choice,

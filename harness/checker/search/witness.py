@@ -7,7 +7,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from operator import itemgetter
 from typing import TypeAlias
 
-from harness.checker.models.model import Action, Choice, Kind, Model, Refused, State
+from harness.checker.model import Action, Choice, Kind, Model, Refused, State
 from harness.checker.search.problem import Problem
 from harness.core.operations import History, Operation, Outcome
 

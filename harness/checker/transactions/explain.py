@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import groupby
 
-from harness.checker.checks.results import listed
+from harness.checker.anomalies.results import listed
 from harness.checker.transactions.analysis import Violation
 from harness.checker.transactions.facts import Edge
 from harness.checker.transactions.levels import PREDICATE_RW, PROCESS, REALTIME, RW, WR

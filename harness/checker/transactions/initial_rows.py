@@ -8,7 +8,7 @@ from itertools import islice, takewhile
 from math import inf
 from typing import NamedTuple
 
-from harness.checker.checks.losses import successful
+from harness.checker.anomalies.losses import successful
 from harness.checker.transactions.projection import written
 from harness.checker.transactions.steps import checked, list_of, rows_of, steps_of, with_steps
 from harness.core.columns import between, samples

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
-from harness.checker.checks.results import counted
+from harness.checker.anomalies.results import counted
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.analysis import Analysis
 from harness.checker.transactions.explain import Proof, only_named

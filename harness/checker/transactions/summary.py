@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 
-from harness.checker.checks.results import counted, listed
+from harness.checker.anomalies.results import counted, listed
 from harness.checker.transactions.analysis import Analysis
 from harness.checker.transactions.levels import Level
 from harness.core.findings import MISSED_WRITE, finding

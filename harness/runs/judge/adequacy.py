@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
-from harness.checker.checks.results import counted
+from harness.checker.anomalies.results import counted
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
 from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer

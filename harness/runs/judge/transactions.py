@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.checker.checks.isolation import level_of_transactions
+from harness.checker.checks.last_reads import RecordedIsolationCheck, all_reads_failed
 from harness.checker.transactions.initial_rows import initial_rows
-from harness.checker.transactions.last_reads import RecordedIsolationCheck, all_reads_failed
 from harness.checker.transactions.steps import model_of, require_lists
 from harness.core.columns import samples
 from harness.core.errors import UsageError

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from harness.checker.anomalies.results import counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
-from harness.checker.checks.results import counted
 from harness.checker.explain.headline import headline
 from harness.core.columns import samples
 from harness.core.errors import HarnessError, named_in

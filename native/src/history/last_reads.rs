@@ -1,4 +1,4 @@
-//! Selects the keys that `harness.checker.transactions.last_reads` must look at.
+//! Selects the keys that `harness.checker.checks.last_reads` must look at.
 
 use super::rows::Rows;
 use super::steps::{Action, Step};

@@ -19,7 +19,7 @@ use crate::problem::{Kind, Problem, Transitions, NONE};
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
 
-/// The kinds of objects. Their names are those in `harness.checker.models.model.Builtin`.
+/// The kinds of objects. Their names are those in `harness.checker.model.Builtin`.
 #[derive(Clone, Copy, PartialEq)]
 enum Object {
     Register,
@@ -66,7 +66,7 @@ pub struct Model {
     nil_number: i64,
 }
 
-/// The fields of `harness.checker.models.model.Builtin`.
+/// The fields of `harness.checker.model.Builtin`.
 #[derive(FromPyObject)]
 pub struct Builtin<'py>(String, Bound<'py, PyAny>, Vec<String>, Vec<Option<String>>, bool, i64);
 

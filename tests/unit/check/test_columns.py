@@ -15,9 +15,9 @@ from harness.checker import check, parse_model, verify_witness
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.stale_reads import delays
 from harness.checker.levels.sessions import as_sessions
-from harness.checker.models.model import Refused
+from harness.checker.model import Refused
+from harness.checker.objects import judge_all
 from harness.checker.search.limits import Budget, LimitReached
-from harness.checker.search.objects import judge_all
 from harness.core import columns
 from harness.core.columns import Columns, as_columns
 from harness.core.operations import Call, History, Operation, Outcome

@@ -14,8 +14,8 @@ import pytest
 from benchmarks.checker import things
 from benchmarks.checker.clients import Clients, Thing, history
 from harness.checker import check
+from harness.checker.anomalies.losses import KINDS
 from harness.checker.checks import endings
-from harness.checker.checks.losses import KINDS
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.explain import violation
 from harness.checker.levels import prepared

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker import parse_model
+from harness.checker.anomalies.writes import endings
 from harness.checker.checks.dirty_reads import dirty_reads
-from harness.checker.checks.writes import endings
 from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.verdict import LEVELS, Verdict

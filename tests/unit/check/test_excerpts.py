@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from harness.checker import check, parse_model
-from harness.checker.checks import writes
+from harness.checker.anomalies import writes
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.explain import excerpt
 from harness.checker.explain.minimize import fails_at

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from harness.checker import check, parse_model, verify_witness
-from harness.checker.models.model import Action, Model, Refused, State
+from harness.checker.model import Action, Model, Refused, State
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Limits

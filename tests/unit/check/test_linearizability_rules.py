@@ -16,7 +16,7 @@ import pytest
 
 from harness.checker import parse_model, verify_witness
 from harness.checker.checks.linearizability import judge
-from harness.checker.models.model import UNSEEN, Model
+from harness.checker.model import UNSEEN, Model
 from harness.checker.search import antichain
 from harness.checker.search.antichain import search
 from harness.checker.search.engines import Engine

@@ -15,7 +15,7 @@ from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.elements import GrowOnlyCheck
 from harness.checker.checks.linearizability import check
 from harness.checker.checks.sets import SetCheck
-from harness.checker.models.model import Model
+from harness.checker.model import Model
 from harness.checker.search import problem
 from harness.core.errors import OutOfTime
 from harness.core.operations import Call, History, Operation, Outcome

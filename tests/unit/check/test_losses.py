@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker import parse_model
-from harness.checker.checks.losses import last_reads
+from harness.checker.anomalies.losses import last_reads
+from harness.checker.anomalies.writes import endings, losses
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.checks.writes import endings, losses
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value

@@ -16,7 +16,7 @@ import pytest
 
 from harness.checker import check, parse_model, verify_witness
 from harness.checker.checks import linearizability
-from harness.checker.models.model import Action, Choice, Model, Refused, State
+from harness.checker.model import Action, Choice, Model, Refused, State
 from harness.checker.search import engines, native
 from harness.checker.search.antichain import search
 from harness.checker.search.engines import ENGINES, by_native, present

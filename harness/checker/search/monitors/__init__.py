@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 
-from harness.checker.models.model import Kind
+from harness.checker.model import Kind
 from harness.checker.search.limits import Budget
 from harness.checker.search.monitors.intervals import Decide
 from harness.checker.search.monitors.registers import register

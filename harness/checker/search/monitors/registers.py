@@ -30,7 +30,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from operator import attrgetter
 
-from harness.checker.models.model import Kind
+from harness.checker.model import Kind
 from harness.checker.search.monitors.intervals import NEVER, Decide, Intervals
 from harness.checker.search.problem import Problem
 

@@ -14,9 +14,9 @@ from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
+from harness.checker.anomalies.losses import LOAD_READS, READ_BACK, successful
+from harness.checker.anomalies.results import counted
 from harness.checker.checks.isolation import check_isolation
-from harness.checker.checks.losses import LOAD_READS, READ_BACK, successful
-from harness.checker.checks.results import counted
 from harness.checker.transactions.analysis import Violation
 from harness.checker.transactions.explain import Proof
 from harness.checker.transactions.minimize import Part

@@ -5,16 +5,16 @@ the last one if no other acknowledged write was called after it had returned. An
 may always be the last one. A successful compare-and-set counts as a write, and a delete as a write
 of nil. If the final reads return an older value, the acknowledged writes after it are lost.
 
-Histories without final reads (:mod:`harness.checker.checks.losses`) are not checked, because their
-last read may be stale.
+Histories without final reads (:mod:`harness.checker.anomalies.losses`) are not checked, because
+their last read may be stale.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from harness.checker.checks.losses import Loss, last_reads, node_of, summed
-from harness.checker.checks.results import anomaly, of_key
+from harness.checker.anomalies.losses import Loss, last_reads, node_of, summed
+from harness.checker.anomalies.results import anomaly, of_key
 from harness.core import findings
 from harness.core.columns import between, by_key, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 
-from harness.checker.checks.losses import Loss
+from harness.checker.anomalies.losses import Loss
 from harness.checker.search.limits import LimitReached
 from harness.core.findings import STALE_READ, finding
 from harness.core.operations import Operation, Outcome

@@ -6,8 +6,8 @@ import time
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
 
+from harness.checker.model import Model
 from harness.checker.models.initial_states import own_work
-from harness.checker.models.model import Model
 from harness.checker.search.engines import ENGINES, Engine, by_native, model_for, solve
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.search.problem import partition, to_problem

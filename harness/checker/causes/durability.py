@@ -11,9 +11,9 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from math import comb, inf
 
+from harness.checker.anomalies.writes import written_value
 from harness.checker.checks.counters import ADDS
 from harness.checker.checks.endings import losses_of_run
-from harness.checker.checks.writes import written_value
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
