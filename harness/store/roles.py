@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
 
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.machine_clocks import MachineClock
 from harness.core.protocols import NodeStatus
 from harness.core.run import RoleSpan
@@ -101,11 +101,8 @@ def kills(node: str, faults: Iterable[FaultRecord]) -> list[tuple[int, int | Non
 
     The second time is None if the harness did not restart the node.
     """
-    return [
-        (fault.began_ns, fault.healing_ns or fault.ended_ns)
-        for fault in faults
-        if fault.kind in ("kill", "power") and node in fault.hit and fault.began_ns is not None
-    ]
+    spans = (it for fault in faults for it in fault.spans(Effect.DOWN, node=node))
+    return [(it.start_ns, it.end_ns) for it in sorted(spans, key=attrgetter("start_ns"))]
 
 
 def _changes(
