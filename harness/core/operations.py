@@ -427,7 +427,7 @@ class History:
     sums: Mapping[int, int] = field(default_factory=dict)
     unread: Mapping[str, Mapping[int, Value]] = field(default_factory=dict)
     sessions_only: bool = False
-    completions_only: bool = False
+    completions_only: bool = field(default=False, repr=False)
 
     def __len__(self) -> int:
         return len(self.operations)
