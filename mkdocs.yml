@@ -39,6 +39,7 @@ nav:
       - Faults: nemeses.md
       - Workloads: workloads.md
       - Extending: extending.md
+      - New operations: new-operations.md
       - Effects of faults: fault-effects.md
       - Simulation: simulation.md
       - When a run went wrong: explain.md
