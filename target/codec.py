@@ -13,21 +13,10 @@ from __future__ import annotations
 import struct
 import zlib
 from dataclasses import dataclass, fields
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, get_args
 
-from harness.target.events import Forward, ForwardReply, PeerMessage
-from harness.target.raft.messages import (
-    Append,
-    AppendReply,
-    Entry,
-    InstallSnapshot,
-    ReadReply,
-    ReadRequest,
-    RequestVote,
-    SnapshotReply,
-    TimeoutNow,
-    VoteReply,
-)
+from harness.target.events import PeerMessage
+from harness.target.raft.messages import Entry
 
 MAX_FRAME = 64 << 20
 """The maximum length of a payload in bytes. A longer one is an error."""
@@ -53,20 +42,8 @@ class Hello:
 
 WireMessage: TypeAlias = Hello | PeerMessage
 
-_TYPES: tuple[type[WireMessage], ...] = (
-    Hello,
-    RequestVote,
-    VoteReply,
-    Append,
-    AppendReply,
-    InstallSnapshot,
-    SnapshotReply,
-    TimeoutNow,
-    ReadRequest,
-    ReadReply,
-    Forward,
-    ForwardReply,
-)
+_TYPES: tuple[type[WireMessage], ...] = get_args(WireMessage)
+"""The position of a type is its code in a frame. Another order needs a new :data:`VERSION`."""
 _CODES = {kind: code for code, kind in enumerate(_TYPES)}
 _LAYOUTS = {kind: tuple((field.name, str(field.type)) for field in fields(kind)) for kind in _TYPES}
 VERSION = 2

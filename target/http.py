@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable
+from http import HTTPStatus
 from urllib.parse import unquote
 
 from harness.target.events import Change, ClientEvent, Compact, Read, Transfer, Write
@@ -18,17 +19,8 @@ MAX_HEAD = 16 << 10
 MAX_BODY = 4 << 20
 
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
-_REASONS = {
-    200: "OK",
-    400: "Bad Request",
-    404: "Not Found",
-    405: "Method Not Allowed",
-    409: "Conflict",
-    411: "Length Required",
-    413: "Content Too Large",
-    503: "Service Unavailable",
-    504: "Gateway Timeout",
-}
+# Before Python 3.13, the standard library has an obsolete phrase for 413.
+_REASONS = {it.value: it.phrase for it in HTTPStatus} | {413: "Content Too Large"}
 _OPERATIONS = frozenset(TYPES) - {"write", "at_least"}
 
 
@@ -41,7 +33,7 @@ class RequestError(Exception):
         self.body = {"error": "bad_request", "definite": True, "message": message}
 
 
-def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None:  # noqa: C901
+def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None:
     """Translates a request into an event with this ``ref``. None if the client asks for the status.
 
     Raises:
@@ -55,18 +47,7 @@ def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None: 
             return Write(ref, _command("write", key, _field(data, "value"), data))
         case ["", "v1", "kv", key, op], "POST" if op in _OPERATIONS:
             data = _object(body)
-            match op:
-                case "cas":
-                    argument: object = [_field(data, "expect"), _field(data, "value")]
-                case "increment":
-                    argument = data.get("delta", 1)
-                case "release":
-                    argument = _field(data, "token")
-                case "next" | "dequeue" | "acquire":
-                    argument = None
-                case _:
-                    argument = _field(data, "value")
-            return Write(ref, _command(op, key, argument, data))
+            return Write(ref, _command(op, key, _argument(op, data), data))
         case ["", "v1", "txn"], "POST":
             data = _object(body)
             return Write(ref, _command("txn", "", _field(data, "steps"), data))
@@ -93,6 +74,20 @@ def route(method: str, path: str, body: bytes, ref: int) -> ClientEvent | None: 
             raise RequestError(405, f"{method} does nothing at {path}")
         case _:
             raise RequestError(404, f"nothing at {path}; try /v1/status or /v1/kv/KEY")
+
+
+def _argument(op: str, data: dict[str, object]) -> object:
+    match op:
+        case "cas":
+            return [_field(data, "expect"), _field(data, "value")]
+        case "increment":
+            return data.get("delta", 1)
+        case "release":
+            return _field(data, "token")
+        case "next" | "dequeue" | "acquire":
+            return None
+        case _:
+            return _field(data, "value")
 
 
 def _object(body: bytes) -> dict[str, object]:
@@ -233,8 +228,6 @@ class Connection(asyncio.Protocol):
                     self._last = value.strip().lower() == "close"
                 case "expect" if self._transport is not None:
                     self._transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-                case _:
-                    pass
         if length > MAX_BODY:
             raise RequestError(413, f"the body is longer than {MAX_BODY} bytes")
         return words[0], words[1], length

@@ -102,3 +102,11 @@ def test_error_messages() -> None:
         Unframer().feed(b"\xff" * 8)
     with pytest.raises(CodecError, match="TimeoutNow: 10 bytes, 9 expected"):
         parse(Unframer().feed(frame(TimeoutNow(1)))[0] + b"x")
+
+
+@given(messages)
+def test_the_code_of_each_type_stays_the_same(message: WireMessage) -> None:
+    raft = RequestVote, VoteReply, Append, AppendReply, InstallSnapshot, SnapshotReply, TimeoutNow
+    types = Hello, *raft, ReadRequest, ReadReply, Forward, ForwardReply
+    (payload,) = Unframer().feed(frame(message))
+    assert types[payload[0]] is type(message)
