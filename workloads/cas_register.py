@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-import random
-from collections.abc import Iterator
-from itertools import count
-
-from harness.core.operations import Call, Completion, Outcome
-from harness.core.protocols import WorkloadOptions
-from harness.core.values import Value
-from harness.workloads import TRACE_CHECKS
-from harness.workloads.keys import Key, Keyed
+from harness.core.operations import Call
+from harness.workloads.keys import Key
+from harness.workloads.register import Registers
 
 
-class CasRegister(Keyed):
+class CasRegister(Registers):
     """Clients change registers by compare-and-set and read them.
 
     Three in four calls of a writer are compare-and-sets, and four in five calls of a reader are
@@ -22,27 +16,7 @@ class CasRegister(Keyed):
     """
 
     name = "cas-register"
-    model: str | None = "cas-register"
-    checkers: tuple[str, ...] = ("linearizable", *TRACE_CHECKS)
     functions = frozenset({"read", "cas"})
 
-    def __init__(self, rng: random.Random, options: WorkloadOptions) -> None:
-        super().__init__(rng, options)
-        self._seen: dict[Value, Value] = {}
-
     def change(self, key: Key) -> Call:
-        return Call("cas", key.name, (self._seen.get(key.name), key.fresh()))
-
-    def last_writes(self) -> Iterator[Call]:
-        """Endless changes of a key that no thread will use again."""
-        key = self._keys.take()
-        return (self.change(key) for _ in count())
-
-    def ended(self, call: Call, completion: Completion) -> None:
-        """Remembers the last value that was seen."""
-        if completion.outcome is Outcome.OK:
-            match call.value:
-                case (_, new):
-                    self._seen[call.key] = new
-                case _:
-                    self._seen[call.key] = completion.value
+        return Call("cas", key.name, (self._expected(key.name), key.fresh()))

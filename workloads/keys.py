@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from itertools import cycle
 
 from harness.core.operations import Call, Completion
 from harness.core.protocols import WorkloadOptions
@@ -43,23 +44,16 @@ class Key:
         return self.fresh() if self.last < 4 or self.left % 8 else self.last // 2
 
 
-@dataclass(slots=True)
 class Keys:
     """Chooses the key for each call. The number of calls for each key is in the range ``life``."""
 
-    rng: random.Random
-    threads: int
-    life: tuple[int, int]
-    retired: list[list[str]] = field(init=False)
-    _live: list[Key] = field(init=False)
-    _made: int = field(init=False, default=0)
-    _streams: list[random.Random] = field(init=False)
-
-    def __post_init__(self) -> None:
+    def __init__(self, rng: random.Random, threads: int, life: tuple[int, int]) -> None:
+        self.threads, self.life = threads, life
+        self._made = 0
         # One stream for each group, so that the order of calls does not change how long keys live.
         groups = max(1, round(self.threads / GROUP))
-        self._streams = [random.Random(self.rng.getrandbits(64)) for _ in range(groups)]
-        self.retired = [[] for _ in range(groups)]
+        self._streams = streams(rng, groups)
+        self.retired: list[list[str]] = [[] for _ in range(groups)]
         self._live = [self._make(group) for group in range(groups)]
 
     def group(self, thread: int) -> int:
@@ -121,9 +115,16 @@ def is_reader(thread: int, nodes: int) -> bool:
     return (around + node) % 2 == 0
 
 
-def streams(rng: random.Random, threads: int) -> tuple[random.Random, ...]:
-    """A random stream for each thread."""
-    return tuple(random.Random(rng.getrandbits(64)) for _ in range(threads))
+def streams(rng: random.Random, number: int) -> tuple[random.Random, ...]:
+    """Independent random streams, for example one for each thread."""
+    return tuple(random.Random(rng.getrandbits(64)) for _ in range(number))
+
+
+def spread(
+    nodes: Sequence[str], once: Iterable[Call], everywhere: Iterable[Call] = ()
+) -> Sequence[tuple[str, Call]]:
+    """Gives the calls ``once`` to the nodes in turn, and the others to every node."""
+    return (*zip(cycle(nodes), once), *((node, call) for call in everywhere for node in nodes))
 
 
 class Keyed:
@@ -166,8 +167,5 @@ class Keyed:
 
     def final(self) -> Sequence[tuple[str | None, Call]]:
         """Reads each older key from one node, and each recent key from every node."""
-        nodes, keys = self._nodes, self._keys
-        return (
-            *((nodes[at % len(nodes)], self.read(name)) for at, name in enumerate(keys.older())),
-            *((node, self.read(name)) for name in keys.recent() for node in nodes),
-        )
+        keys = self._keys
+        return spread(self._nodes, map(self.read, keys.older()), map(self.read, keys.recent()))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import random
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value
 from harness.workloads import TRACE_CHECKS
-from harness.workloads.keys import Key, Keyed
+from harness.workloads.keys import Key, Keyed, spread
 
 
 class Queue(Keyed):
@@ -58,14 +58,9 @@ class Queue(Keyed):
         There is one more dequeue than the queue can have elements, so that the last one finds it
         empty.
         """
-        return tuple(self._drains())
-
-    def _drains(self) -> Iterator[tuple[str, Call]]:
-        place = 0
-        for name in (*self._keys.older(), *self._keys.recent(), *self._twins.values()):
-            for _ in range(self._sizes[name] + 1):
-                yield self._nodes[place % len(self._nodes)], self.read(name)
-                place += 1
+        names = (*self._keys.older(), *self._keys.recent(), *self._twins.values())
+        dequeues = (self.read(name) for name in names for _ in range(self._sizes[name] + 1))
+        return spread(self._nodes, dequeues)
 
 
 class JobQueue(Queue):

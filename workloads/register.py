@@ -11,56 +11,31 @@ from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value
 from harness.workloads import TRACE_CHECKS
-from harness.workloads.keys import Keyed
+from harness.workloads.keys import Key, Keyed
 
 SEEN = 4
 """How many of the last seen values of a key are remembered. A cas expects one of them."""
 
 
-class Register(Keyed):
-    """Clients read, write, and compare-and-set registers.
+class Registers(Keyed):
+    """Base class of workloads of registers. It remembers the values that clients have seen."""
 
-    Nine in ten calls of a reader are reads. Writers read, write, and compare-and-set equally often.
-    Readers are needed to test that a node without a quorum does not answer reads. Writers cannot
-    test this for long, because their next write blocks at such a node.
-
-    No value is written twice to a key, so every read shows which write it saw. A compare-and-set
-    mostly expects the last value that was seen, so that it often succeeds.
-    """
-
-    name = "register"
     model: str | None = "cas-register"
     checkers: tuple[str, ...] = ("linearizable", *TRACE_CHECKS)
-    functions = frozenset({"read", "write", "cas"})
-    optional = frozenset({"cas"})
-    reader, writer = 0.9, 1 / 3
 
     def __init__(self, rng: random.Random, options: WorkloadOptions) -> None:
         super().__init__(rng, options)
-        self._writes_only = "cas" in options.lacking
         self._seen: dict[str, deque[Value]] = {}
 
-    def next(self, thread: int) -> Call | None:
-        """The next call of a thread. There always is one."""
-        rng, key = self._streams[thread], self._keys.use(thread)
-        # Always draws both, so that the kind of a call does not change the next ones.
-        draw, pick = rng.random(), rng.random()
-        reads = self.share(thread)
-        if draw < reads:
-            return Call("read", key.name)
-        if draw < (reads + 1) / 2 or self._writes_only:
-            return Call("write", key.name, key.fresh())
-        return Call("cas", key.name, (self._expected(key.name, pick), key.fresh()))
-
     def last_writes(self) -> Iterator[Call]:
-        """Endless writes of a key that no thread will use again."""
+        """Endless changes of a key that no thread will use again."""
         key = self._keys.take()
-        return (Call("write", key.name, key.fresh()) for _ in count())
+        return (self.change(key) for _ in count())
 
-    def _expected(self, name: str, pick: float) -> Value:
+    def _expected(self, name: str, pick: float = 0) -> Value:
         """The value that a cas expects. None for a new key.
 
-        In three of four cases it is the last value that was seen, otherwise an older one.
+        With a ``pick`` below 0.75 it is the last value that was seen, otherwise an older one.
         """
         seen = self._seen.get(name)
         if not seen:
@@ -81,3 +56,39 @@ class Register(Keyed):
             case _:
                 value = call.value
         self._seen.setdefault(call.key, deque(maxlen=SEEN)).append(value)
+
+
+class Register(Registers):
+    """Clients read, write, and compare-and-set registers.
+
+    Nine in ten calls of a reader are reads. Writers read, write, and compare-and-set equally often.
+    Readers are needed to test that a node without a quorum does not answer reads. Writers cannot
+    test this for long, because their next write blocks at such a node.
+
+    No value is written twice to a key, so every read shows which write it saw. A compare-and-set
+    mostly expects the last value that was seen, so that it often succeeds.
+    """
+
+    name = "register"
+    functions = frozenset({"read", "write", "cas"})
+    optional = frozenset({"cas"})
+    reader, writer = 0.9, 1 / 3
+
+    def __init__(self, rng: random.Random, options: WorkloadOptions) -> None:
+        super().__init__(rng, options)
+        self._writes_only = "cas" in options.lacking
+
+    def next(self, thread: int) -> Call | None:
+        """The next call of a thread. There always is one."""
+        rng, key = self._streams[thread], self._keys.use(thread)
+        # Always draws both, so that the kind of a call does not change the next ones.
+        draw, pick = rng.random(), rng.random()
+        reads = self.share(thread)
+        if draw < reads:
+            return Call("read", key.name)
+        if draw < (reads + 1) / 2 or self._writes_only:
+            return self.change(key)
+        return Call("cas", key.name, (self._expected(key.name, pick), key.fresh()))
+
+    def change(self, key: Key) -> Call:
+        return Call("write", key.name, key.fresh())

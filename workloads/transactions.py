@@ -14,7 +14,7 @@ from harness.core.protocols import WorkloadOptions
 from harness.core.steps import read_of
 from harness.core.transactions import APPEND, LIST_APPEND, READ, RW_REGISTER, TXN, WRITE, Step
 from harness.workloads import TRACE_CHECKS
-from harness.workloads.keys import is_reader, streams
+from harness.workloads.keys import is_reader, spread, streams
 
 MOST_WRITES = 256
 """The most writes to one key. It limits the length of the lists that reads return."""
@@ -78,13 +78,9 @@ class Transactional:
 
     def final(self) -> Sequence[tuple[str | None, Call]]:
         """Reads each written key from one node, and the newest keys from every node."""
-        nodes = self._options.nodes
         keys = sorted(self._written)
         calls = [read_of(keys[at : at + FINAL_STEPS]) for at in range(0, len(keys), FINAL_STEPS)]
-        return (
-            *((nodes[at % len(nodes)], call) for at, call in enumerate(calls[:-EVERYWHERE])),
-            *((node, call) for call in calls[-EVERYWHERE:] for node in nodes),
-        )
+        return spread(self._options.nodes, calls[:-EVERYWHERE], calls[-EVERYWHERE:])
 
     def _has_room(self, before: Sequence[Step]) -> bool:
         """Whether a read and a write fit into a transaction after the steps ``before``."""
