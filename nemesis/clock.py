@@ -23,7 +23,7 @@ from harness.core.machine_clocks import HasWallOffsets
 from harness.core.protocols import FaultContext, HasClockFile, HasLeader, Resolved, Target, Variant
 from harness.core.units import MILLISECOND, show_ms
 from harness.core.values import Value, freeze
-from harness.nemesis.faults import REFUSED, on_all, reasons, state_of, stop, until
+from harness.nemesis.faults import REFUSED, in_state, on_all, reasons, state_of, stop, until
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.readings import (
     AS_PLANNED,
@@ -123,7 +123,7 @@ class ClockFault:
         """
         # Prefers nodes whose clock no other fault skews. Late faults of this nemesis can overlap.
         free = [it for it in self.order if it not in context.held("clock")] or list(self.order)
-        running = [node for node in free if await state_of(context, node) == "running"]
+        running = await in_state(context, free, "running")
         ranked = tuple(dict.fromkeys((*running, *free)))
         since_ns = _now_ns()
         await self._skew(context, ranked[: count_of(self.who, len(self.order))])
@@ -150,8 +150,7 @@ class ClockFault:
         nodes = self.readings.items()
         if any(classify(self.skews[it], tuple(some.values())) == AS_PLANNED for it, some in nodes):
             return True
-        states = {node: await state_of(context, node) for node in self.order}
-        running = [node for node, state in states.items() if state == "running"]
+        running = await in_state(context, self.order, "running")
         if self.readings.keys().isdisjoint(running):
             free = [node for node in running if node not in context.held("clock")]
             await self._skew(context, tuple(free[:1]))

@@ -23,6 +23,7 @@ from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     POLL_S,
     having,
+    in_state,
     not_back,
     on_all,
     reasons,
@@ -62,7 +63,7 @@ class CrashRiskFault(ServerFault):
 
     async def gone(self, context: FaultContext) -> list[str]:
         """The selected servers that have exited."""
-        return [node for node in self.nodes if await state_of(context, node) == "gone"]
+        return await in_state(context, self.nodes, "gone")
 
     async def wait(
         self, context: FaultContext, missing: Callable[[], Awaitable[Collection[str]]]
@@ -75,7 +76,7 @@ class CrashRiskFault(ServerFault):
         loop, limit_s = asyncio.get_running_loop(), EFFECT_LIMIT_S
         began = loop.time()
         while late := await missing():
-            if "stopped" in [await state_of(context, node) for node in late]:
+            if await in_state(context, late, "stopped"):
                 limit_s = PAUSE_LIMIT_S
             if loop.time() >= began + limit_s:
                 break
@@ -95,7 +96,7 @@ class CrashRiskFault(ServerFault):
         async def missing() -> tuple[str, ...]:
             nonlocal waiting, failed
             free = [node for node in waiting if node not in context.held(DOWN)]
-            gone = [node for node in free if await state_of(context, node) == "gone"]
+            gone = await in_state(context, free, "gone")
             started.update(dict.fromkeys(gone))
             failed = await on_all(context.cluster.processes.start, gone)
             served = await serving(context, free)
@@ -286,9 +287,9 @@ class DamageFault(CrashRiskFault):
         served: set[str] = set()
 
         async def undecided() -> list[str]:
-            refused[:] = await self.gone(context)
-            served.clear()
-            served.update(await serving(context, self.nodes))
+            nonlocal refused, served
+            refused = await self.gone(context)
+            served = await serving(context, self.nodes)
             return [node for node in self.damaged if node not in served.union(refused)]
 
         self.was_read = await self.wait(context, undecided)

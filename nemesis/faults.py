@@ -183,6 +183,11 @@ async def state_of(context: FaultContext, node: str) -> str:
     return (await context.cluster.processes.state(node)).state
 
 
+async def in_state(context: FaultContext, nodes: Iterable[str], *states: str) -> list[str]:
+    """The nodes whose server is in one of these states. See :func:`state_of`."""
+    return [node for node in nodes if await state_of(context, node) in states]
+
+
 async def serving(context: FaultContext, nodes: Iterable[str]) -> set[str]:
     """Which of the nodes answer a status request.
 
@@ -191,4 +196,4 @@ async def serving(context: FaultContext, nodes: Iterable[str]) -> set[str]:
     if isinstance(context.target, HasLeader):
         statuses = await context.target.statuses(context.cluster, ASK_S)
         return {node for node in nodes if node in statuses}
-    return {node for node in nodes if await state_of(context, node) == "running"}
+    return set(await in_state(context, nodes, "running"))

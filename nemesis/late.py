@@ -23,7 +23,7 @@ from harness.nemesis.faults import ASK_S, Times, stop
 from harness.nemesis.links import LinkFault, Links, grown
 from harness.nemesis.planner import Draft
 from harness.nemesis.selectors import find_leader, leader_first
-from harness.nemesis.shapes import between
+from harness.nemesis.shapes import across, between
 
 BASE_MS = 60
 """The latency of all links during the whole fault, in milliseconds.
@@ -125,7 +125,7 @@ class LateFault(LinkFault):
         await asyncio.sleep(DRAIN_S)
         await self._hold(context, between(followers, (leader,)))
         await asyncio.sleep(ahead_s)
-        await self._hold(context, between(followers, (leader,)) | between((leader,), followers))
+        await self._hold(context, across(followers, (leader,)))
         until = loop.time() + ELECTION_S
         now: str | None = leader
         while now in (leader, None) and loop.time() < until:

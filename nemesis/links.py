@@ -224,10 +224,14 @@ class LinkFault:
         return await if_used(proof, context.cluster.network, self.links)
 
     async def end(self, context: FaultContext) -> Proof:
-        """Undoes the change. Checks that no more packets are affected."""
+        """Undoes the change, and checks the result."""
         if not self.links:
             return Proof(True, "no link was changed")
         await self.withdraw(context)
+        return await self.prove_undone(context)
+
+    async def prove_undone(self, context: FaultContext) -> Proof:
+        """Checks that no more packets are affected."""
         # The first check may count packets that were already on their way.
         if await self.unaffected(context) or await self.unaffected(context):
             return Proof(True, f"no more packets are {self.counter}")

@@ -37,18 +37,18 @@ from harness.nemesis.faults import (
     REFUSED,
     give_up_if_late,
     having,
+    in_state,
     let_go,
     not_back,
     on_all,
     required,
-    state_of,
     stop,
     until,
     wait_to_begin,
 )
 from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.selectors import DOWN, ServerFault, count_of
+from harness.nemesis.selectors import DOWN, ServerFault, count_of, few
 
 BEGIN_LIMIT_S = 20.0
 ASK_LIMIT_S = 6.0
@@ -318,8 +318,7 @@ async def all_vote(context: FaultContext) -> Proof:
         context.release(CHANGING)
     if done:
         return Proof(True, state)
-    nodes = context.cluster.nodes
-    gone = [node for node in nodes if await state_of(context, node) == "gone"]
+    gone = await in_state(context, context.cluster.nodes, "gone")
     words = f"some nodes do not vote: {state}"
     return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
 
@@ -408,6 +407,6 @@ class Membership(Family):
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         how = draft.variant
-        selectors = ("one", "leader") if how in ALONE else ("one", "leader", "minority")
+        selectors = ("one", "leader") if how in ALONE else few(draft.nodes)
         who = draft.rng.choice(selectors) if how != "race" else "minority"
         return {"how": how, "who": who, "order": draft.order(), "gap_ms": 0}

@@ -15,7 +15,7 @@ from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis import shapes
-from harness.nemesis.faults import ASK_S, Times, read, serving, state_of, stop, until
+from harness.nemesis.faults import ASK_S, Times, in_state, read, serving, stop, until
 from harness.nemesis.links import if_used
 from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import (
@@ -230,7 +230,6 @@ class PartitionFault:
     async def _growing(self, context: FaultContext) -> frozenset[Link]:
         """Links on which packets are still dropped although no fault cuts them."""
         network = context.cluster.network
-        growing: frozenset[Link] = frozenset()
         for _ in range(COUNTER_ROUNDS):
             free = self.cut.links - context.held("cut")
             before = await network.dropped()
@@ -397,7 +396,7 @@ class ClientsFault(ServerFault):
         async def missing() -> list[str]:
             reached = await self._reached(context) | context.held(_CLIENTS_CUT)
             rest = [node for node in self.nodes if node not in reached]
-            return [node for node in rest if await state_of(context, node) == "running"]
+            return await in_state(context, rest, "running")
 
         rest = await until(missing, HEAL_LIMIT_S, none=True)
         if rest:

@@ -16,12 +16,12 @@ from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
+    in_state,
     let_go,
     on_all,
     one_by_one,
     read,
     reasons,
-    state_of,
     until,
 )
 from harness.nemesis.kill import UNDO_LIMIT_S, Kill
@@ -84,7 +84,7 @@ class PauseFault(ServerFault):
 
         async def still_paused() -> list[str]:
             free = [node for node in self.tried if node not in context.held(PAUSED)]
-            return [node for node in free if await state_of(context, node) == "stopped"]
+            return await in_state(context, free, "stopped")
 
         rest = await until(still_paused, UNDO_LIMIT_S, none=True)
         if rest:

@@ -18,6 +18,7 @@ from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     REFUSED,
     Times,
+    in_state,
     let_go,
     not_back,
     on_all,
@@ -234,7 +235,7 @@ class RollingFault(ServerFault):
 
         async def left() -> list[str]:
             free = [node for node in self.order if node not in context.held(self.claim)]
-            found = [node for node in free if await state_of(context, node) == wrong]
+            found = await in_state(context, free, wrong)
             for node in found:
                 await undo(node)
             return found

@@ -12,7 +12,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import having, state_of, wait_to_begin
+from harness.nemesis.faults import having, in_state, wait_to_begin
 from harness.nemesis.intact import catch_up
 
 DOWN, PAUSED = "down", "paused"
@@ -149,7 +149,7 @@ class ServerFault:
             if not self.is_safe(context, choose(self.who, self.order, self.leader, self.order)):
                 await catch_up(context)
             self.leader = await context.leader(next(times)) if self.who == "leader" else None
-            fit = {node for node in self.order if await state_of(context, node) in states}
+            fit = set(await in_state(context, self.order, *states))
             free = fit - context.held(claim)
             able = {node for node in free if self.is_safe(context, (node,))}
             return bool(able) and (self.who != "leader" or self.leader in able)

@@ -11,7 +11,7 @@ one-way. A partition counts as effective only if it drops packets on each of its
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from harness.core.cluster import Link
@@ -100,10 +100,14 @@ def between(senders: Iterable[str], receivers: Iterable[str]) -> frozenset[Link]
     return frozenset((start, end) for start in senders for end in ends if start != end)
 
 
+def across(one: Collection[str], other: Collection[str]) -> frozenset[Link]:
+    """All directed links between two sides, in both directions."""
+    return between(one, other) | between(other, one)
+
+
 def around(node: str, nodes: Iterable[str]) -> frozenset[Link]:
     """All directed links from and to one node."""
-    others = tuple(nodes)
-    return between((node,), others) | between(others, (node,))
+    return across((node,), tuple(nodes))
 
 
 def lay(shape: str, order: tuple[str, ...], way: str) -> Cut:

@@ -84,11 +84,8 @@ class SlowFault(LinkFault):
             words = f"{delayed} packets delayed, round trip {_ms(before)} → {_ms(after)} ms"
         return await if_used(Proof(True, words, figures), network, self.links)
 
-    async def end(self, context: FaultContext) -> Proof:
-        """Removes the delay. Checks that round trips are short again."""
-        if not self.links:
-            return Proof(True, "no link was changed")
-        await self.withdraw(context)
+    async def prove_undone(self, context: FaultContext) -> Proof:
+        """Checks that round trips are short again."""
         now: Trips = {}
 
         async def still_slow() -> list[Link]:

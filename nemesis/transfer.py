@@ -11,7 +11,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
 from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Resolved, Variant
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, give_up_if_late
+from harness.nemesis.faults import REFUSED, give_up_if_late, required
 from harness.nemesis.planner import Draft, Family
 
 ASK_S = 1.0
@@ -40,14 +40,12 @@ class TransferFault:
         Raises:
             EnvironmentFailure: no transfer succeeded in time.
         """
-        if not isinstance(context.target, HasTransfer):
-            raise EnvironmentFailure("the leadership of this system cannot be transferred")
+        why = "the leadership of this system cannot be transferred"
+        target = required(context.target, HasTransfer, why)
         loop = asyncio.get_running_loop()
         deadline = loop.time() + BEGIN_LIMIT_S
         turn = 0
-        while len(self.leaders) <= self.moves and loop.time() < deadline:
-            if context.is_late():
-                break
+        while len(self.leaders) <= self.moves and loop.time() < deadline and not context.is_late():
             leader = await context.leading(STATUS_S)
             if leader is not None:
                 self.leaders = self.leaders or [leader]
@@ -57,7 +55,7 @@ class TransferFault:
                 if turn == 1:
                     context.effects.begin(Effect.LEADER_MOVED, (leader.node,))
                 with suppress(*REFUSED):
-                    await context.target.transfer(context.cluster, to, ASK_S)
+                    await target.transfer(context.cluster, to, ASK_S)
                     await self._await_move(context, leader)
                     continue
             await asyncio.sleep(POLL_S)

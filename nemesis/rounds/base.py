@@ -112,11 +112,13 @@ async def follows(context: FaultContext, node: str, leader: str) -> bool:
     return status is not None and status.leader == leader
 
 
-async def compact(context: FaultContext, node: str) -> None:
-    """Asks a node for a snapshot, if the target can. Ignores a refusal."""
-    if isinstance(context.target, HasCompaction):
-        with suppress(*REFUSED):
-            await context.target.compact(context.cluster, node, ASK_S)
+async def compact(context: FaultContext, node: str) -> bool:
+    """Asks a node for a snapshot, if the target can. Returns whether it asked, even in vain."""
+    if not isinstance(context.target, HasCompaction):
+        return False
+    with suppress(*REFUSED):
+        await context.target.compact(context.cluster, node, ASK_S)
+    return True
 
 
 async def successor(context: FaultContext, of: NodeStatus) -> NodeStatus | None:
@@ -191,6 +193,8 @@ class SteeringFault(RoundsFault):
     """The fault as text."""
     achieved = "restarts: {kills}"
     """What the rounds achieved, with names of :attr:`counts` in braces."""
+    achieved_late = ""
+    """The rest of this text, if messages that were taken from their links have arrived late."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -205,7 +209,8 @@ class SteeringFault(RoundsFault):
 
     def outcome(self) -> str:
         """What the rounds achieved, as text."""
-        return self.achieved.format_map(self.counts)
+        late = self.achieved_late if self.counts["late"] else ""
+        return (self.achieved + late).format_map(self.counts)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Waits for a leader. A background task makes the rounds."""

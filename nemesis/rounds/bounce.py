@@ -32,6 +32,7 @@ class BounceFault(SteeringFault):
     """
 
     what = "followers restart at once while their requests are unanswered"
+    achieved_late = ", messages that reached the next process: {late}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         node = self.followers(rng, leader.node)[0]
@@ -54,12 +55,6 @@ class BounceFault(SteeringFault):
             is_back = partial(follows, context, node, leader.node)
             if not await until(is_back, min(ELECTION_S / 2, context.left_s()), POLL_S):
                 return
-
-    def outcome(self) -> str:
-        late = self.counts["late"]
-        return super().outcome() + (
-            f", messages that reached the next process: {late}" * bool(late)
-        )
 
 
 class Bounce(Steering):

@@ -30,7 +30,7 @@ from harness.nemesis.rounds.base import (
     transfer,
 )
 from harness.nemesis.selectors import DOWN, PAUSED, majority
-from harness.nemesis.shapes import around, between
+from harness.nemesis.shapes import across, around, between
 
 POLL_S = 0.005
 TRANSFER_S = 0.3
@@ -107,7 +107,7 @@ class ComebackFault(SteeringFault):
             # On real nodes, the answers that were held all along are the late ones.
             await self.hold(context, between((old,), followers) | between(voters, (old,)))
         elif self.keeps_messages:
-            await self.hold(context, between(near, far) | between(far, near))
+            await self.hold(context, across(near, far))
         context.burst(old, rng.randint(2, 10))
         await self.hops(rng.uniform(0.2, 1.5))
         self.counts["late"] += sum(deliver() for deliver in late)
@@ -130,7 +130,7 @@ class ComebackFault(SteeringFault):
         context.burst(old, rng.randint(6, 24))
         context.burst(far[-1], rng.randint(0, 4))
         await self.hops(4)
-        await self.hold(context, answers | between(minority, far) | between(far, minority))
+        await self.hold(context, answers | across(minority, far))
 
     async def _depose_asleep(
         self,
@@ -150,9 +150,7 @@ class ComebackFault(SteeringFault):
         context.take(PAUSED, (old,))
         try:
             await processes.pause(old)
-            await self.hold(
-                context, around(old, self.order) | between(near, far) | between(far, near)
-            )
+            await self.hold(context, around(old, self.order) | across(near, far))
             if new := await self.elected(context, leader):
                 context.burst(new.node, rng.randint(4, 12))
                 await self.hops(6)
@@ -228,13 +226,8 @@ class DeposedFault(ComebackFault):
     """
 
     what = "messages from and to deposed leaders wait until they lead again"
+    achieved_late = "; messages that arrived after the return: {late}"
     keeps_messages = True
-
-    def outcome(self) -> str:
-        late = self.counts["late"]
-        return super().outcome() + (
-            f"; messages that arrived after the return: {late}" * bool(late)
-        )
 
 
 class Comeback(Steering):

@@ -14,7 +14,6 @@ from harness.core.cluster import HasDisks, Link, StallsDisks
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import (
     FaultContext,
-    HasCompaction,
     NodeStatus,
     ReportsLogs,
     Variant,
@@ -31,7 +30,7 @@ from harness.nemesis.rounds.base import (
     transfer,
 )
 from harness.nemesis.selectors import DOWN, majority
-from harness.nemesis.shapes import around, between
+from harness.nemesis.shapes import across, around, between
 
 START_S = 0.5
 STALL_S = 0.15
@@ -78,13 +77,13 @@ class LaggardFault(SteeringFault):
                 return
             leader, others = new, [it for it in self.followers(rng, new.node) if it != node]
         second = others[-1:] if len(self.order) >= 5 and rng.random() < SECOND_SHARE else []
-        self.aside = frozenset(between(second, self.order) | between(self.order, second))
+        self.aside = across(second, self.order)
         await self.hold(context, around(node, self.order))
         for _ in range(2):
             context.burst(leader.node, rng.randint(4, 8 if has_tail else 20))
             await self.hops(4)
-        if not has_tail and rng.random() < 0.7:
-            await self._compact(context, leader.node)
+        if not has_tail and rng.random() < 0.7 and await compact(context, leader.node):
+            await self.hops(1)
         self.take(context, self.held)
         for _ in range(rng.randint(1, 3)):
             await self.hold(context, ())
@@ -104,11 +103,6 @@ class LaggardFault(SteeringFault):
             rest = [leader.node, *others[:-1]]
             await self._depend_on(context, second[0], rest[majority(len(self.order)) - 2 :])
 
-    async def _compact(self, context: FaultContext, node: str) -> None:
-        if isinstance(context.target, HasCompaction):
-            await compact(context, node)
-            await self.hops(1)
-
     async def _lose_answers(
         self, context: FaultContext, rng: Random, node: str, leader: str
     ) -> None:
@@ -116,8 +110,8 @@ class LaggardFault(SteeringFault):
         await self.hops(rng.uniform(0.5, 6))
         await self.hold(context, between((node,), self.order))
         await self.hops(rng.uniform(1, 4))
-        if rng.random() < 0.6:
-            await self._compact(context, node)
+        if rng.random() < 0.6 and await compact(context, node):
+            await self.hops(1)
         if rng.random() < 0.6:
             await self.kill(context, node)
         self.take(context, self.held)
@@ -140,7 +134,7 @@ class LaggardFault(SteeringFault):
 
     async def _depend_on(self, context: FaultContext, node: str, away: list[str]) -> None:
         """Cuts off the nodes in ``away`` until the follower has all entries that there are now."""
-        await self.hold(context, between(away, self.order) | between(self.order, away))
+        await self.hold(context, across(away, self.order))
         logs = await logs_of(context)
         ends = [(it.last_term, it.last_index) for name, it in logs.items() if name not in away]
 

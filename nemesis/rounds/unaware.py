@@ -20,7 +20,7 @@ from harness.nemesis.rounds.base import (
     transfer,
 )
 from harness.nemesis.selectors import majority
-from harness.nemesis.shapes import around, between
+from harness.nemesis.shapes import across, around, between
 
 TRANSFER_S = 0.4
 """Most leaders give up a transfer after this time."""
@@ -70,7 +70,7 @@ class UnawareFault(SteeringFault):
         if rng.random() < 0.8:
             context.burst(rng.choice(minority), rng.randint(2, 6))
         await self.hops(rng.uniform(2.5, 4))
-        apart = between(far, minority) | between(minority, far)
+        apart = across(far, minority)
         await self.hold(context, unheard | apart)
         new = await self.elected(context, leader, self.latency_ms / 1000)
         if new is None or new.node not in far:
