@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import wraps
@@ -15,6 +15,7 @@ from harness.manual import Client, Cluster, started
 
 P = ParamSpec("P")
 T = TypeVar("T")
+AsyncMethod = Callable[..., Coroutine[Any, Any, Any]]
 
 
 def _blocking(
@@ -71,9 +72,7 @@ class BlockingClient:
 class Method:
     """A method of a client. A call waits for the answer."""
 
-    def __init__(
-        self, method: Callable[..., Awaitable[Any]], loop: asyncio.AbstractEventLoop
-    ) -> None:
+    def __init__(self, method: AsyncMethod, loop: asyncio.AbstractEventLoop) -> None:
         self.coroutine_function = method
         self._loop = loop
 
@@ -82,11 +81,8 @@ class Method:
 
     def submit(self, *args: Any, **kwargs: Any) -> Future[Any]:
         """Begins the call, and returns without waiting for its answer."""
-
-        async def call() -> Any:
-            return await self.coroutine_function(*args, **kwargs)
-
-        return asyncio.run_coroutine_threadsafe(call(), self._loop)
+        call = self.coroutine_function(*args, **kwargs)
+        return asyncio.run_coroutine_threadsafe(call, self._loop)
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +16,7 @@ from harness.core.cluster import Cluster as Nodes
 from harness.core.cluster import Provision
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
-from harness.core.protocols import FaultContext, HasLeader, Target
+from harness.core.protocols import HasLeader, Target
 from harness.engine import start
 from harness.nemesis.faults import until
 from harness.runs.permission import confirm
@@ -38,7 +38,7 @@ class Cluster:
         self._cluster = nodes
         self._client = client
         self._recovery_timeout_s = recovery_timeout_s
-        self._context = FaultContext(nodes, target, "story")
+        self._target = target
         self._clients: list[Client] = []
 
     def node(self, name: str) -> Node:
@@ -89,7 +89,7 @@ class Cluster:
         for name in self.nodes:
             await self._cluster.processes.resume(name)
             await self._cluster.processes.start(name)
-        await self._context.target.await_ready(self._cluster, self._recovery_timeout_s)
+        await self._target.await_ready(self._cluster, self._recovery_timeout_s)
 
     async def kill(self, name: str) -> None:
         """Kills the server of a node with SIGKILL, and waits for its end."""
@@ -148,7 +148,7 @@ class Cluster:
         raise TimeoutError(f"No call succeeded within {self._recovery_timeout_s:g} s.") from last
 
     async def _leader_except(self, ignored: str | None) -> str | None:
-        target = self._context.target
+        target = self._target
         if not isinstance(target, HasLeader):
             raise UsageError(
                 f"{target.name} cannot name its leader. Add leader() to the client class."
@@ -173,7 +173,7 @@ class Client:
         """Closes the client. A second call does nothing."""
         await self._made.close()
 
-    def __getattr__(self, name: str) -> Callable[..., Awaitable[Any]]:
+    def __getattr__(self, name: str) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def method(*args: Any, **kwargs: Any) -> Any:
             await self._made.make()
             return await self._made.ask(name, *args, **kwargs)

@@ -57,7 +57,8 @@ COMMANDS = {
 }
 """The commands, each with its short help.
 
-The command NAME is the function ``NAME_command`` in the module ``harness.cli.NAME``.
+The command NAME is the function ``NAME_command`` in the module ``harness.cli.NAME``. It returns
+its exit code, or nothing if it can fail only with an exception.
 """
 
 COMPLETE = "_HARNESS_COMPLETE"
@@ -89,11 +90,10 @@ class Command(click.Command):
 )
 @click.version_option(__version__, prog_name="quorum-harness")
 @click.pass_context
-def cli(context: click.Context) -> int:
+def cli(context: click.Context) -> None:
     """Test whether a replicated system keeps its promises while faults are injected."""
     if context.invoked_subcommand is None:
         click.echo(SHORT_HELP, nl=False)
-    return ExitCode.VALID
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -128,11 +128,10 @@ def _run(arguments: list[str]) -> int:
         return done.exit_code
     except HarnessError as error:
         return _complain(str(error), error.exit_code, arguments)
-    except click.UsageError as error:
-        where = f" (see `{error.ctx.command_path} --help`)" if error.ctx else ""
-        return _complain(error.format_message() + where, ExitCode.USAGE, arguments)
     except click.ClickException as error:
-        return _complain(error.format_message(), ExitCode.USAGE, arguments)
+        command = error.ctx if isinstance(error, click.UsageError) else None
+        where = f" (see `{command.command_path} --help`)" if command else ""
+        return _complain(error.format_message() + where, ExitCode.USAGE, arguments)
     except KeyboardInterrupt:
         return _complain("Interrupted.", ExitCode.INTERRUPTED)
     except OSError as error:

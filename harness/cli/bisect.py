@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import click
 
-from harness.cli.meter import say
+from harness.cli.meter import say, say_json
 from harness.cli.options import count_option, json_option, out_option, yes_option
 from harness.core.errors import UsageError
 from harness.reports.words import path_words
@@ -59,8 +58,7 @@ def bisect_command(
     if good is not None:
         bisection.confirm(yes=yes)
         found = bisection.search(good, bad or "HEAD", trials)
-        for line in ("", *found.lines):
-            say(line)
+        say("", *found.lines)
         if bisection.plan.spec.compose:
             say("Compose's images are now from the last tested commit. Build them again.")
         code = int(found.exit_code)
@@ -75,8 +73,7 @@ def bisect_command(
     else:
         raise UsageError("No good commit given. Pass --good COMMIT, or use `git bisect run`.")
     if as_json:
-        commits = [*map(_data, bisection.tested.values())]
-        click.echo(json.dumps({"exit_code": code, **result, "commits": commits}))
+        say_json(exit_code=code, **result, commits=[*map(_data, bisection.tested.values())])
     return code
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterator
 from dataclasses import asdict
@@ -11,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from harness.cli.meter import Meter, say
+from harness.cli.meter import Meter, say, say_json
 from harness.cli.option_types import SECONDS
 from harness.cli.options import count_option, json_option, yes_option
 from harness.core.explanation import Explanation
@@ -84,8 +83,7 @@ def explain_command(
         say("No run had a result, so nothing was stored.")
         code = ExitCode.UNKNOWN
     else:
-        for line in ("", *_lines(explanation), ""):
-            say(line)
+        say("", *_lines(explanation), "")
         if not explanation.complete and record.explanation and record.explanation.complete:
             say("The report keeps the complete result of an earlier search.")
         else:
@@ -93,7 +91,7 @@ def explain_command(
     code = ExitCode.INTERRUPTED if inquiry.interrupted else code
     if as_json:
         data = asdict(explanation) if explanation else {}
-        click.echo(json.dumps({"exit_code": int(code), "run": path_words(run), **data}))
+        say_json(exit_code=code, run=path_words(run), **data)
     return code
 
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import click
 
-from harness.core.verdict import ExitCode
 from harness.runtime import programs
 
 
 @click.command("get")
 @click.argument("origins", metavar="REGISTRY:NAME@VERSION…", nargs=-1, required=True)
-def get_command(origins: tuple[str, ...]) -> int:
+def get_command(origins: tuple[str, ...]) -> None:
     """Install programs into ~/.cache/quorum-harness, and print the folder of each.
 
     \b
@@ -27,4 +26,3 @@ def get_command(origins: tuple[str, ...]) -> int:
     """
     for origin in origins:
         click.echo(programs.get(origin))
-    return ExitCode.VALID

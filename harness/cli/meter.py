@@ -1,10 +1,12 @@
-"""Shows the progress of many runs: as a bar on a terminal, else as ten lines."""
+"""Prints lines, and the progress of many runs: as a bar on a terminal, else as ten lines."""
 
 from __future__ import annotations
 
+import json
 import sys
 from typing import TextIO
 
+import click
 from rich.console import Console as Terminal
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.text import Text
@@ -20,10 +22,10 @@ PARTS = 10
 class Meter:
     """Shows how many of ``total`` runs have ended. The bar disappears when the context ends."""
 
-    def __init__(self, total: int, stream: TextIO | None = None) -> None:
+    def __init__(self, total: int) -> None:
         self._total = total
         self._done = 0
-        self._stream = sys.stdout if stream is None else stream
+        self._stream = sys.stdout  # The bar replaces sys.stdout while it is shown.
         self._bar: Progress | None = None
         if self._stream.isatty():
             self._bar = Progress(
@@ -56,16 +58,20 @@ class Meter:
     def line(self, text: str) -> None:
         """Prints a line above the bar."""
         if self._bar is None:
-            say(text, self._stream)
+            say(text)
         else:
             self._bar.console.print(Text(_fit(text, self._stream)), soft_wrap=True)
 
 
-def say(text: str, stream: TextIO | None = None) -> None:
-    """Prints a line. Text in it cannot control the terminal or the CI system."""
-    stream = sys.stdout if stream is None else stream
-    stream.write(_fit(text, stream) + "\n")
-    stream.flush()
+def say(*lines: str) -> None:
+    """Prints lines. Text in them cannot control the terminal or the CI system."""
+    sys.stdout.write("".join(f"{_fit(it, sys.stdout)}\n" for it in lines))
+    sys.stdout.flush()
+
+
+def say_json(**fields: object) -> None:
+    """Prints one JSON object. It has only ASCII, so that no value can control the terminal."""
+    click.echo(json.dumps(fields))
 
 
 def _fit(text: str, stream: TextIO) -> str:

@@ -10,7 +10,6 @@ import click
 
 import harness
 from harness.core.errors import UsageError
-from harness.core.verdict import ExitCode
 
 TEMPLATES = Path(harness.__file__).parent / "templates"
 KINDS = ("client", "target", "workload", "nemesis", "checker")
@@ -19,7 +18,7 @@ KINDS = ("client", "target", "workload", "nemesis", "checker")
 @click.command("new")
 @click.argument("kind", type=click.Choice(KINDS))
 @click.argument("name")
-def new_command(kind: str, name: str) -> int:
+def new_command(kind: str, name: str) -> None:
     """Write an example of a client, target, workload, nemesis or checker, with its test."""
     if not re.fullmatch(r"[a-z][a-z0-9_]*", name) or iskeyword(name) or name == "harness":
         raise UsageError(
@@ -35,4 +34,3 @@ def new_command(kind: str, name: str) -> int:
         path.write_text(text.replace("Example", title).replace("example", name))
     module, test = files
     click.echo(f"Wrote {module}. Change it, and test it with: pytest {test}")
-    return ExitCode.VALID

@@ -13,7 +13,6 @@ from harness.cli.meter import say
 from harness.cli.options import out_option
 from harness.cli.report import index_of
 from harness.core.errors import EnvironmentFailure, HarnessError
-from harness.core.verdict import ExitCode
 from harness.reports import html, index
 from harness.reports.model import build
 from harness.runs.judge.cause import with_cause
@@ -36,7 +35,7 @@ HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
     default=8080,
     help="The port to listen on.",
 )
-def serve_command(out: Path, host: str, port: int) -> int:
+def serve_command(out: Path, host: str, port: int) -> None:
     """Show current runs, failures and reports on a read-only web page."""
     if not out.is_dir():
         raise EnvironmentFailure(f"{out}: There is no such folder.")
@@ -50,7 +49,6 @@ def serve_command(out: Path, host: str, port: int) -> int:
         say(f"http://{host}:{listening.getsockname()[1]}/  (press Ctrl-C to stop)")
         with suppress(KeyboardInterrupt):
             uvicorn.Server(uvicorn.Config(app, log_level="warning")).run([listening])
-    return ExitCode.VALID
 
 
 def make_app(out: Path, *, local: bool) -> Starlette:

@@ -5,8 +5,16 @@ After Zeller & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from itertools import combinations
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+def try_parts(items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> None:
+    """Calls ``fails`` with ever smaller parts of ``items``. The last failing one is minimal."""
+    minimize({*range(len(items))}, lambda kept: fails(tuple(items[it] for it in sorted(kept))))
 
 
 def minimize(

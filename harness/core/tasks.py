@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -31,11 +31,12 @@ async def shielded(work: Coroutine[Any, Any, T]) -> T:
     return task.result()
 
 
-@contextmanager
-def first_cause() -> Iterator[None]:
-    """If parallel tasks fail, raises their first exception instead of the exception group."""
+@asynccontextmanager
+async def task_group() -> AsyncIterator[asyncio.TaskGroup]:
+    """A group of tasks. If they fail, it raises their first exception, not an exception group."""
     try:
-        yield
+        async with asyncio.TaskGroup() as tasks:
+            yield tasks
     except BaseExceptionGroup as group:
         cause: BaseException = group
         while isinstance(cause, BaseExceptionGroup):

@@ -11,7 +11,7 @@ import asyncio
 import math
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
@@ -20,7 +20,7 @@ from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, Workload
 from harness.core.steps import changed_keys, read_of
-from harness.core.tasks import first_cause
+from harness.core.tasks import task_group
 from harness.core.values import Value
 from harness.engine.client_source import ClientSource
 from harness.engine.journal import Journal
@@ -184,6 +184,10 @@ class _Session:
     client: Client | None = None
     busy: bool = False
 
+    async def aclose(self) -> None:
+        if self.client is not None:
+            await self.client.close()
+
 
 @dataclass(slots=True)
 class Worker:
@@ -210,6 +214,8 @@ class Worker:
     route: Route | None = None
     only_reads: Callable[[str], bool] = lambda _node: False
     """Whether a fault forbids writes at a node. The thread then repeats its last read, if any."""
+    is_avoided: Callable[[str], bool] = lambda _node: False
+    """Whether clients must not call a node for now."""
     _last_read: Call | None = None
     _sessions: dict[str, _Session] = field(default_factory=dict)
     _processes: int = 0
@@ -220,7 +226,6 @@ class Worker:
         until_s: float,
         busy: Callable[[], bool] = lambda: False,
         stopped: Callable[[], bool] = lambda: False,
-        is_avoided: Callable[[str], bool] = lambda _: False,
     ) -> None:
         """Makes calls until the load is over, or the workload has no more calls.
 
@@ -229,21 +234,18 @@ class Worker:
             busy: whether the nemesis is still injecting faults. While it is, the load continues
                 after ``until_s``, because clients must also call during a late fault.
             stopped: whether the load was stopped early.
-            is_avoided: whether clients must not call the given node for now.
         """
         self._sessions[self.node] = _Session(self._new_process())
         try:
-            with first_cause():
-                async with asyncio.TaskGroup() as extra_calls:
-                    self._extra_calls = extra_calls
-                    try:
-                        await self._run(extra_calls, until_s, busy, stopped, is_avoided)
-                    finally:
-                        self._extra_calls = None
+            async with task_group() as extra_calls:
+                self._extra_calls = extra_calls
+                try:
+                    await self._run(extra_calls, until_s, busy, stopped)
+                finally:
+                    self._extra_calls = None
         finally:
             for session in self._sessions.values():
-                if session.client is not None:
-                    await session.client.close()
+                await session.aclose()
 
     async def _run(
         self,
@@ -251,10 +253,9 @@ class Worker:
         until_s: float,
         busy: Callable[[], bool],
         stopped: Callable[[], bool],
-        is_avoided: Callable[[str], bool],
     ) -> None:
         def is_taken(node: str) -> bool:
-            return is_avoided(node) or (node in self._sessions and self._sessions[node].busy)
+            return self.is_avoided(node) or (node in self._sessions and self._sessions[node].busy)
 
         used_s = 0.0  # the last slot, if a read of a changed key replaced its call
         while not stopped():
@@ -271,7 +272,7 @@ class Worker:
             elif call := await self.pairs.wait(self.thread, self.node, due_s - now_s):
                 used_s = due_s + 1e-6
             is_idle = self.only_reads(self.node)
-            if is_avoided(self.node) or (is_idle and self._last_read is None):
+            if self.is_avoided(self.node) or (is_idle and self._last_read is None):
                 await asyncio.sleep(POLL_S)
                 continue
             call = call or (self._last_read if is_idle else self.workload.next(self.thread))
@@ -313,30 +314,23 @@ class Worker:
 
     async def _call(self, session: _Session, node: str, call: Call) -> None:
         try:
-            await self._perform(session, node, call)
+            done = await self._send(session, node, call)
+            if self.route and is_answer(done.outcome, done.error):
+                self.route.answered(call, node)
+            elif self.route and done.outcome is Outcome.FAIL:
+                self.route.refused(call, node, self.journal.now() / 1e9)
+            if done.outcome is Outcome.FAIL:
+                await asyncio.sleep(FAILURE_PAUSE_S)
         finally:
             session.busy = False
-            if session is not self._sessions[node] and session.client is not None:
-                await session.client.close()
+            if session is not self._sessions[node]:
+                await session.aclose()
 
     @asynccontextmanager
     async def guest(self, node: str) -> AsyncIterator[Callable[[Call], Awaitable[Completion]]]:
         """An additional client at a node, as a function that makes and records one call."""
-        session = _Session(self._new_process())
-        try:
+        async with aclosing(_Session(self._new_process())) as session:
             yield partial(self._send, session, node)
-        finally:
-            if session.client is not None:
-                await session.client.close()
-
-    async def _perform(self, session: _Session, node: str, call: Call) -> None:
-        done = await self._send(session, node, call)
-        if self.route and is_answer(done.outcome, done.error):
-            self.route.answered(call, node)
-        elif self.route and done.outcome is Outcome.FAIL:
-            self.route.refused(call, node, self.journal.now() / 1e9)
-        if done.outcome is Outcome.FAIL:
-            await asyncio.sleep(FAILURE_PAUSE_S)
 
     async def _send(self, session: _Session, node: str, call: Call) -> Completion:
         if session.client is None:

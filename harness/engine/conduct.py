@@ -35,7 +35,7 @@ from harness.core.remote import CanBeLost
 from harness.core.replicas import SETTLED_NS
 from harness.core.service import services
 from harness.core.simulation import OwnsEventLoop, ReportsExits
-from harness.core.tasks import first_cause, shielded
+from harness.core.tasks import shielded, task_group
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
@@ -71,6 +71,11 @@ class Load:
     pace: Pacing
     stop: asyncio.Event
 
+    def end(self) -> None:
+        """Stops the clients and the faults early."""
+        self.stop.set()
+        self.injector.stop()
+
 
 @dataclass(frozen=True, slots=True)
 class PreparedRun:
@@ -87,6 +92,11 @@ class PreparedRun:
     nemeses: Mapping[str, Nemesis]
     on_load: Callable[[Load], None] | None = None
     own_style: Style | None = None
+
+    @property
+    def checkers(self) -> tuple[str, ...]:
+        """The names of the checks. Plans of older versions do not have them."""
+        return self.plan.checkers or self.workload.checkers
 
     @property
     def style(self) -> Style:
@@ -200,7 +210,7 @@ async def conduct(
         if isinstance(target, HoldsResources) and plan.script is None:
             await target.connect_clients(cluster, plan.clients)
         injector = Injector(cluster, target, run.nemeses, journal)
-        journal.begin_load(run.workload.model, plan.checkers or run.workload.checkers, settings)
+        journal.begin_load(run.workload.model, run.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, journal), name="sampler")]
@@ -283,12 +293,11 @@ async def in_control(cluster: Cluster) -> AsyncIterator[None]:
     if not isinstance(cluster, CanBeLost):
         yield
         return
-    with first_cause():
-        async with asyncio.TaskGroup() as group:
-            watches = [group.create_task(it, name="control") for it in cluster.watches()]
-            yield
-            for watch in watches:
-                watch.cancel()
+    async with task_group() as group:
+        watches = [group.create_task(it, name="control") for it in cluster.watches()]
+        yield
+        for watch in watches:
+            watch.cancel()
 
 
 @asynccontextmanager
@@ -321,15 +330,13 @@ async def start(
         server = ServerSpec(()) if is_external else target.server(cluster.place(node))
         await cluster.processes.launch(node, server)
 
-    with first_cause():
-        async with asyncio.TaskGroup() as group:
-            for node in cluster.nodes:
-                group.create_task(launch(node))
-    with first_cause():
-        async with asyncio.TaskGroup() as group:
-            watch = group.create_task(_fail_if_server_exits(cluster))
-            await await_ready(cluster, target, limit_s, note)
-            watch.cancel()
+    async with task_group() as group:
+        for node in cluster.nodes:
+            group.create_task(launch(node))
+    async with task_group() as group:
+        watch = group.create_task(_fail_if_server_exits(cluster))
+        await await_ready(cluster, target, limit_s, note)
+        watch.cancel()
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):
         # A server that a fault has killed no longer shows how it reaches the others.
         with suppress(HarnessError):  # A run without faults of links may have no firewall.
@@ -366,54 +373,47 @@ async def _load(
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
     if by_time and (spec.txn_reads if transacts else reads_back):
         pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
-    stop = asyncio.Event()
+    load = Load(injector, pace, asyncio.Event())
     if run.on_load is not None:
-        run.on_load(Load(injector, pace, stop))
-    with first_cause():
-        async with asyncio.TaskGroup() as group:
-            faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)
-            nemesis = group.create_task(faults, name="nemesis")
-            clients = []
-            for thread, node in enumerate(nodes):
-                worker = Worker(
-                    thread=thread,
-                    node=node,
-                    cluster=cluster,
-                    target=run,
-                    workload=workload,
-                    journal=journal,
-                    pace=pace,
-                    timeout_s=spec.operation_timeout_s,
-                    stride=len(nodes),
-                    pairs=pairs,
-                    route=Route(node, run.plan.nodes) if run.style.routes else None,
-                )
-                # A script already contains the calls that faults asked for.
-                if not isinstance(workload, Scripted):
-                    worker.only_reads = injector.only_reads
-                    injector.burst = injector.burst if thread else worker.burst
-                if by_time and not thread and isinstance(workload, Overwrites):
-                    last = LastWrites(worker, workload, injector, group)
-                    injector.on_begun, injector.on_ending = last.begun, last.ending
-                calls = worker.run(
-                    spec.time_limit_s, injector.needs_load, stop.is_set, injector.is_avoided
-                )
-                clients.append(group.create_task(calls, name=f"client {thread}"))
-            if watch is not None:
-                watching = group.create_task(
-                    _stop_on_finding(watch, journal, stop, injector), name="watch"
-                )
-                await asyncio.wait([nemesis, *clients])
-                watching.cancel()
+        run.on_load(load)
+    async with task_group() as group:
+        faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)
+        nemesis = group.create_task(faults, name="nemesis")
+        clients = []
+        for thread, node in enumerate(nodes):
+            worker = Worker(
+                thread=thread,
+                node=node,
+                cluster=cluster,
+                target=run,
+                workload=workload,
+                journal=journal,
+                pace=pace,
+                timeout_s=spec.operation_timeout_s,
+                stride=len(nodes),
+                pairs=pairs,
+                route=Route(node, run.plan.nodes) if run.style.routes else None,
+                is_avoided=injector.is_avoided,
+            )
+            # A script already contains the calls that faults asked for.
+            if not isinstance(workload, Scripted):
+                worker.only_reads = injector.only_reads
+                injector.burst = injector.burst if thread else worker.burst
+            if by_time and not thread and isinstance(workload, Overwrites):
+                last = LastWrites(worker, workload, injector, group)
+                injector.on_begun, injector.on_ending = last.begun, last.ending
+            calls = worker.run(spec.time_limit_s, injector.needs_load, load.stop.is_set)
+            clients.append(group.create_task(calls, name=f"client {thread}"))
+        if watch is not None:
+            watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
+            await asyncio.wait([nemesis, *clients])
+            watching.cancel()
 
 
-async def _stop_on_finding(
-    watch: Watch, journal: Journal, stop: asyncio.Event, injector: Injector
-) -> None:
+async def _stop_on_finding(watch: Watch, journal: Journal, load: Load) -> None:
     """Runs the watch. When it returns, stops the clients and the faults."""
     await watch.until_stop(journal)
-    stop.set()
-    injector.stop()
+    load.end()
 
 
 async def _sample(cluster: Cluster, target: Target, journal: Journal) -> None:

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import count, groupby
 
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
@@ -78,7 +78,8 @@ class FinalReads:
     silent: set[str] = field(default_factory=set)
     last: str | None = None
     until_ns: int = 0
-    _process: int = FIRST_FINAL  # Clients of the load have lower numbers.
+    # Clients of the load have lower numbers.
+    _processes: Iterator[int] = field(default_factory=lambda: count(FIRST_FINAL))
     _clients: dict[str, Client] = field(default_factory=dict)
 
     async def run(self) -> None:
@@ -155,7 +156,7 @@ class FinalReads:
             usual = [self.last]
         asked = [*wanted] if patient and (len(wanted) > 1 or not usual) else usual
         if not asked:
-            index = self.journal.invoke(self._next_process(), wanted[0], call)
+            index = self.journal.invoke(next(self._processes), wanted[0], call)
             self.journal.complete(index, Completion(Outcome.FAIL, error=NOT_SENT))
         answers = [await self._ask(node, call) for node in asked]
         function = call.function
@@ -176,7 +177,7 @@ class FinalReads:
 
     async def _ask(self, node: str, call: Call) -> bool:
         """Makes a call at a node. Returns whether the node answered."""
-        began_ns, process = self.journal.now(), self._next_process()
+        began_ns, process = self.journal.now(), next(self._processes)
         if node not in self._clients:
             self._clients[node] = (self.source or self.target).client(self.cluster, node, process)
         done = await perform(self.journal, self._clients[node], process, node, call, self.timeout_s)
@@ -190,7 +191,3 @@ class FinalReads:
         self.last = node
         self.until_ns += self.journal.now() - began_ns
         return True
-
-    def _next_process(self) -> int:
-        self._process += 1
-        return self._process - 1

@@ -8,6 +8,7 @@ it.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import count
 
 from harness.core.clock import here
 from harness.core.events import (
@@ -47,7 +48,7 @@ class Journal:
 
     def __init__(self, *subscribers: Subscriber) -> None:
         self._subscribers = subscribers
-        self._next = 0
+        self._indexes = count()
         self._clock = here()
         self.origin_ns = self._clock.monotonic_ns()
         self.open: dict[int, Invoke] = {}
@@ -79,14 +80,14 @@ class Journal:
 
     def invoke(self, process: int, node: str | None, call: Call) -> int:
         """Records that ``call`` is about to be sent; returns its event index."""
-        event = Invoke(self._index(), process, node, self.now(), call)
+        event = Invoke(next(self._indexes), process, node, self.now(), call)
         self.open[event.index] = event
         self.publish(event)
         return event.index
 
     def complete(self, of: int, completion: Completion) -> None:
         """Records how the call with the event index ``of`` ended."""
-        event = Complete(self._index(), of, self.now(), completion)
+        event = Complete(next(self._indexes), of, self.now(), completion)
         self.publish(event)
         ended = operation(self.open.pop(of), event)
         self.operations.append(ended)
@@ -120,7 +121,3 @@ class Journal:
         """Passes an event to every subscriber."""
         for subscriber in self._subscribers:
             subscriber(event)
-
-    def _index(self) -> int:
-        self._next += 1
-        return self._next - 1

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
-from harness.core.delta_debugging import minimize
+from harness.core.delta_debugging import try_parts
 from harness.core.faults import FaultSpec
 from harness.core.operations import Call
 from harness.core.plan import Plan, Script
@@ -48,6 +48,15 @@ class Failure:
     plan: Plan
     at_ns: int
     script: Script
+
+    def counts(self) -> dict[str, int]:
+        """The number of each kind of part in the run."""
+        return {
+            "fault": len(self.plan.schedule),
+            "node": len(self.plan.nodes),
+            "client": len(self.script.clients),
+            "call": len(self.script.calls) + len(self.script.final),
+        }
 
 
 Trial: TypeAlias = Callable[[Plan], Failure | None]
@@ -94,12 +103,11 @@ def size(plan: Plan) -> tuple[int, ...]:
 
     The durations are the total length of the faults and the length of the load.
     """
-    script = _script(plan)
     return (
         len(plan.schedule),
         len(plan.nodes),
-        len(script.clients),
-        len(script.calls) + len(script.final),
+        len(_script(plan).clients),
+        len(_calls(plan)),
         len(_steps(plan)),
         sum(step.duration_ns for step in plan.schedule),
         round(plan.spec.time_limit_s * 1000),
@@ -140,19 +148,25 @@ def _fewer(
     """
 
     def step(search: _Search) -> None:
-        plan, items = search.plan, parts(search.plan)
-        minimize(
-            {*range(len(items))},
-            lambda kept: search(only(plan, [items[place] for place in sorted(kept)])),
-        )
+        plan = search.plan
+        try_parts(parts(plan), lambda kept: search(only(plan, kept)))
 
     return step
+
+
+def _fewer_in(name: str) -> Step:
+    """Like :func:`_fewer`, for the items of ``schedule`` or of a field of the script."""
+    return _fewer(
+        lambda plan: getattr(plan if name == "schedule" else _script(plan), name),
+        lambda plan, kept: _replace_parts(plan, **{name: kept}),
+    )
 
 
 def _replace_parts(plan: Plan, **parts: Any) -> Plan:
     """A copy of the plan in which some parts are replaced.
 
-    ``parts`` can be ``schedule`` and the fields of the script, such as ``calls``.
+    ``parts`` can be ``schedule`` and the fields of the script, such as ``calls``. A plan with a
+    script gets the concurrency that fits it.
     """
     schedule = tuple(parts.pop("schedule", plan.schedule))
     script = replace(_script(plan), **{name: tuple(part) for name, part in parts.items()})
@@ -177,6 +191,10 @@ def _only_clients(plan: Plan, kept: Sequence[int]) -> Plan | None:
     )
     clients = [script.clients[thread] for thread in kept]
     return _replace_parts(plan, clients=clients, calls=calls) if kept else None
+
+
+def _keys(plan: Plan) -> list[Value]:
+    return [*dict.fromkeys(it.call.key for it in _script(plan).calls)]
 
 
 def _only_keys(plan: Plan, kept: Sequence[Value]) -> Plan:
@@ -220,9 +238,7 @@ def _as_script(search: _Search) -> None:
     If the plan does not fail with these calls, it keeps its workload.
     """
     if search.plan.script is None:
-        script = search.failure.script
-        spec = replace(search.plan.spec, concurrency=len(script.clients))
-        search(replace(search.plan, spec=spec, script=script))
+        search(_replace_parts(replace(search.plan, script=search.failure.script)))
 
 
 def _fewer_nodes(search: _Search) -> None:
@@ -242,23 +258,12 @@ def _without_node(plan: Plan, node: str) -> Plan:
     left = [name for name in plan.nodes if name != node]
     names: dict[str, str] = dict(zip(left, plan.nodes, strict=False))
     next_node = names[left[plan.nodes.index(node) % len(left)]]
-    schedule = tuple(
-        replace(
-            step,
-            fault=FaultSpec(
-                step.fault.kind,
-                {key: _renamed(value, node, names) for key, value in step.fault.params.items()},
-            ),
-        )
-        for step in plan.schedule
-    )
-    script = plan.script
-    if script is not None:
-        script = Script(
-            tuple(names.get(name, next_node) for name in script.clients),
-            script.calls,
-            tuple((names.get(name, next_node), call) for name, call in script.final),
-        )
+    schedule = []
+    for step in plan.schedule:
+        params = {key: _renamed(value, node, names) for key, value in step.fault.params.items()}
+        schedule.append(replace(step, fault=FaultSpec(step.fault.kind, params)))
+    clients = (names.get(name, next_node) for name in _script(plan).clients)
+    final = ((names.get(name, next_node), call) for name, call in _script(plan).final)
     spec = plan.spec
     timeouts = spec.election_timeout_ms
     if len(timeouts) == len(plan.nodes) != 2:
@@ -266,8 +271,8 @@ def _without_node(plan: Plan, node: str) -> Plan:
             time for name, time in zip(plan.nodes, timeouts, strict=True) if name != node
         )
     spec = replace(spec, nodes=len(left), election_timeout_ms=timeouts)
-    nodes = plan.nodes[: len(left)]
-    return replace(plan, spec=spec, nodes=nodes, schedule=schedule, script=script)
+    smaller = replace(plan, spec=spec, nodes=plan.nodes[: len(left)])
+    return _replace_parts(smaller, schedule=schedule, clients=clients, final=final)
 
 
 def _renamed(value: Value, node: str, names: dict[str, str]) -> Value:
@@ -295,10 +300,10 @@ def _renamed(value: Value, node: str, names: dict[str, str]) -> Value:
 
 def _names(value: Value, node: str) -> bool:
     """Whether the value is the name ``node``, or a link from or to this node."""
-    if value == node:
-        return True
-    pair = isinstance(value, tuple) and len(value) == 2 and isinstance(value[0], str)
-    return pair and isinstance(value, tuple) and node in value and value[0] != value[1]
+    match value:
+        case (str() as one, other):
+            return node in (one, other) and one != other
+    return value == node
 
 
 def _cut_out(
@@ -411,10 +416,7 @@ def _whole_ms(nanoseconds: int) -> int:
     return nanoseconds // MILLISECOND * MILLISECOND
 
 
-_FEWER_FAULTS = (
-    "fewer faults",
-    _fewer(lambda plan: plan.schedule, lambda plan, kept: _replace_parts(plan, schedule=kept)),
-)
+_FEWER_FAULTS = ("fewer faults", _fewer_in("schedule"))
 _EARLIER_END = ("an earlier end", _earlier_end)
 _COARSE: Sequence[tuple[str, Step]] = (
     _EARLIER_END,
@@ -426,24 +428,9 @@ _COARSE: Sequence[tuple[str, Step]] = (
 _FINE: Sequence[tuple[str, Step]] = (
     ("fewer clients", _fewer(lambda plan: range(len(_script(plan).clients)), _only_clients)),
     _FEWER_FAULTS,
-    (
-        "fewer final reads",
-        _fewer(
-            lambda plan: _script(plan).final, lambda plan, kept: _replace_parts(plan, final=kept)
-        ),
-    ),
-    (
-        "fewer keys",
-        _fewer(
-            lambda plan: [*dict.fromkeys(it.call.key for it in _script(plan).calls)], _only_keys
-        ),
-    ),
-    (
-        "fewer calls",
-        _fewer(
-            lambda plan: _script(plan).calls, lambda plan, kept: _replace_parts(plan, calls=kept)
-        ),
-    ),
+    ("fewer final reads", _fewer_in("final")),
+    ("fewer keys", _fewer(_keys, _only_keys)),
+    ("fewer calls", _fewer_in("calls")),
     ("fewer steps", _fewer(_steps, _only_steps)),
     ("fewer nodes", _fewer_nodes),
     _EARLIER_END,

@@ -10,20 +10,20 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeAlias
 
-from harness.core.delta_debugging import minimize
+from harness.core.delta_debugging import try_parts
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.engine import PreparedRun
 from harness.hypothesis.scenario import FIRST_NS, Fault, Round, Scenario, plan_of
 from harness.reports.steps import proof_of
 from harness.reports.words import path_words
-from harness.runs.execute import run_blocking
+from harness.runs.execute import completed, run_blocking
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.search.shrink import SearchEnded
 from harness.store.run import RunFolder
@@ -48,18 +48,9 @@ def shrink(scenario: Scenario, suspects: Sequence[Round], fails: Fails) -> Scena
         scenario = smaller if failed else scenario
         return failed
 
-    def remove(part: str) -> None:
-        whole, items = scenario, getattr(scenario, part)
-
-        def without_others(kept: set[int]) -> bool:
-            rest = tuple(items[place] for place in sorted(kept))
-            return bool(rest) and attempt(replace(whole, **{part: rest}))  # type: ignore[arg-type]
-
-        minimize({*range(len(items))}, without_others)
-
     any(map(attempt, _guesses(scenario, tuple(suspects))))
-    remove("faults")
-    remove("rounds")
+    try_parts(scenario.faults, lambda kept: bool(kept) and attempt(replace(scenario, faults=kept)))
+    try_parts(scenario.rounds, lambda kept: attempt(replace(scenario, rounds=kept)))
     attempt(replace(scenario, faults=()))  # last, because it rarely fails
     return scenario
 
@@ -83,6 +74,7 @@ def _distance(calls: Round, fault: Fault) -> int:
     return max(0, fault.at_ns - calls.at_ns, calls.at_ns - fault.at_ns - fault.duration_ns)
 
 
+@dataclass
 class Shrinker:
     """Runs smaller scenarios, and uses ``has_failed`` to decide whether they fail as the first.
 
@@ -90,17 +82,13 @@ class Shrinker:
         smallest: the smallest run that failed.
     """
 
-    def __init__(
-        self,
-        system: PreparedRun,
-        first: RunRecord,
-        has_failed: Callable[[RunRecord], bool],
-        out: Path,
-    ) -> None:
-        self.smallest = self._first = first
-        self._system = system
-        self._out = out
-        self._has_failed = has_failed
+    system: PreparedRun
+    first: RunRecord
+    has_failed: Callable[[RunRecord], bool]
+    out: Path
+
+    def __post_init__(self) -> None:
+        self.smallest = self.first
 
     def search(self, scenario: Scenario, limit_s: float) -> None:
         """Shrinks the scenario of the first run. Begins no run after ``limit_s``.
@@ -121,24 +109,22 @@ class Shrinker:
                 self._keep()
 
     def _fails(self, scenario: Scenario, scratch: Path) -> bool:
-        plan = plan_of(_without_idle_start(scenario), self._system)
-        plan = replace(plan, shrunk_from=path_words(self._first.folder))
+        plan = plan_of(_without_idle_start(scenario), self.system)
+        plan = replace(plan, shrunk_from=path_words(self.first.folder))
         record = run_blocking(prepare_again(plan), scratch, plays_scripts=False)
-        if record.interrupted:
-            raise KeyboardInterrupt
-        if self._has_failed(record):
+        if self.has_failed(completed(record)):
             self.smallest = record
         return self.smallest is record
 
     def _keep(self) -> None:
-        if self.smallest is not self._first and self.smallest.plan is not None:
-            folder = RunFolder.create(self._out, self.smallest.plan.spec).path
+        if self.smallest is not self.first and self.smallest.plan is not None:
+            folder = RunFolder.create(self.out, self.smallest.plan.spec).path
             shutil.copytree(self.smallest.folder, folder, dirs_exist_ok=True)
             self.smallest = replace(self.smallest, folder=folder)
 
     def _suspects(self, scenario: Scenario) -> list[Round]:
         """The rounds with the successful operations that prove the first violation."""
-        record = self._first
+        record = self.first
         proof = proof_of(record)
         assert record.plan is not None
         script = record.plan.script

@@ -19,7 +19,6 @@ from pathlib import Path
 from harness import reports
 from harness.checker.invariants.checks import unplanned
 from harness.core.alarm import Alarm
-from harness.core.clock import Timekeeper
 from harness.core.errors import HarnessError, UsageError
 from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE
@@ -33,12 +32,7 @@ from harness.reports.words import folder_command
 from harness.runs.interruptible import Interruptible
 from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
-from harness.runs.judge.live_check import (
-    InlineLiveChecker,
-    LiveChecker,
-    isolation_level,
-    judged_live,
-)
+from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
@@ -106,8 +100,6 @@ def run_quietly(
     folder = RunFolder.create(out, plan.spec)
     define_functions(run.workload)  # Another run may have used the same names since.
     folder.save_plan(plan, getattr(run.workload, "defines", ()))
-    # Plans of older versions have no checkers.
-    planned = plan.checkers or run.workload.checkers
     try:
         observer(RunStarted(plan, folder.path))
         with Alarm() as alarm:
@@ -115,7 +107,7 @@ def run_quietly(
             tidy_homes(folder.nodes)
         if stop is not None and stop.is_set():
             raise KeyboardInterrupt
-        names = [name for name in planned if checkers is None or name in checkers]
+        names = [name for name in run.checkers if checkers is None or name in checkers]
         record = _judge(names, folder, conducted, observer)
         save_judgement(folder.path, record.ending, record.results, record.digest)
     finally:
@@ -139,6 +131,13 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
             return other.submit(make, stop).result()
         finally:
             stop.set()  # Ctrl-C and time limits interrupt only this thread.
+
+
+def completed(record: RunRecord) -> RunRecord:
+    """Returns the record, or raises KeyboardInterrupt if the user has interrupted its run."""
+    if record.interrupted:
+        raise KeyboardInterrupt
+    return record
 
 
 def _with_played_scripts(
@@ -168,19 +167,10 @@ def _conduct(
     done = Recording()
 
     async def run() -> None:
-        watch = _watch(prepared, folder)
-        await conduct(
-            prepared,
-            folder.nodes,
-            run_id=secrets.token_hex(4),
-            subscribers=(
-                folder,
-                *([watch] if isinstance(watch, InlineLiveChecker) else []),
-                observer,
-            ),
-            recording=done,
-            watch=watch,
-        )
+        watch = live_checker(prepared, folder.path / HISTORY)
+        inline = [watch] if isinstance(watch, InlineLiveChecker) else []
+        subscribers: tuple[Subscriber, ...] = (folder, *inline, observer)
+        await conduct(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
 
     runtime = prepared.runtime
     try:
@@ -193,21 +183,6 @@ def _conduct(
     done.interrupted = loop.interrupted
     folder.finish(done.duration_ns)
     return done
-
-
-def _watch(run: PreparedRun, folder: RunFolder) -> LiveChecker | InlineLiveChecker | None:
-    """Creates the live check of a run, or returns None if the workload has none.
-
-    The live check of a simulated run works in this process. For runs on real nodes, it has its own
-    process.
-    """
-    names = run.plan.checkers or run.workload.checkers
-    model, keep_going = judged_live(run.workload, names), run.plan.spec.keep_going
-    if model is None:
-        return None
-    if isinstance(asyncio.get_running_loop(), Timekeeper):
-        return InlineLiveChecker(model, keep_going, isolation_level(names))
-    return LiveChecker(folder.path / HISTORY, model, keep_going, isolation_level(names))
 
 
 def _judge(

@@ -6,6 +6,7 @@ import hashlib
 import os
 import platform
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
@@ -30,10 +31,8 @@ def versions() -> dict[str, str]:
         "machine": platform.machine(),
     }
     for package in ("docker", "msgspec"):
-        try:
+        with suppress(PackageNotFoundError):
             named[package] = version(package)
-        except PackageNotFoundError:
-            continue
     return named
 
 

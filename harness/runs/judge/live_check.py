@@ -20,19 +20,21 @@ import sys
 import time
 from collections.abc import Collection
 from contextlib import redirect_stdout, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
 
 from harness.checker.live import LiveCheck, LiveVerdict
 from harness.checker.live_transactions import LiveTransactions
 from harness.checker.models.registry import MODELS, parse_model
+from harness.core.clock import Timekeeper
 from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Complete, Invoke
 from harness.core.protocols import Limits, Workload
 from harness.core.run import Noticed
 from harness.core.transactions import TRANSACTION_MODELS
+from harness.engine import PreparedRun, Watch
 from harness.engine.journal import Journal
 from harness.histories.tail import Tail
 from harness.store import load_run
@@ -60,6 +62,16 @@ EVERY = 64
 END_LIMIT_S = 2.0
 
 
+def live_checker(run: PreparedRun, history: Path) -> Watch | None:
+    """The live check of a run that is in the current event loop. None if its workload has none."""
+    model, keep_going = judged_live(run.workload, run.checkers), run.plan.spec.keep_going
+    if model is None:
+        return None
+    if isinstance(asyncio.get_running_loop(), Timekeeper):
+        return InlineLiveChecker(model, keep_going, isolation_level(run.checkers))
+    return LiveChecker(history, model, keep_going, isolation_level(run.checkers))
+
+
 def judged_live(workload: Workload, checkers: Collection[str]) -> str | None:
     """The model for the live check of a workload, or None if there is no live check.
 
@@ -81,24 +93,18 @@ def _live_check(model: str, level: str, limits: Limits) -> LiveCheck | LiveTrans
     return LiveTransactions(model, level, limits) if level else LiveCheck(model, limits)
 
 
-@dataclass(slots=True)
 class InlineLiveChecker:
     """The live check of a simulated run.
 
     It does not depend on a clock, so a repeated run gives the same results.
     """
 
-    model: str
-    keep_going: bool
-    level: str = ""
-    _search: LiveCheck | LiveTransactions = field(init=False)
-    _so_far: LiveVerdict = field(init=False)
-    _new: asyncio.Event = field(default_factory=asyncio.Event)
-    _ended: int = 0
-
-    def __post_init__(self) -> None:
+    def __init__(self, model: str, keep_going: bool, level: str = "") -> None:
+        self.keep_going = keep_going
         # Only the amount of work limits the search, because a clock would make runs differ.
-        self._search = _live_check(self.model, self.level, replace(LIMITS, time_s=inf))
+        self._search = _live_check(model, level, replace(LIMITS, time_s=inf))
+        self._new = asyncio.Event()
+        self._ended = 0
 
     def __call__(self, event: RunEvent) -> None:
         """Receives an event of the run. Searches after every :data:`EVERY` operations."""
@@ -195,15 +201,8 @@ class _Observer:
         """
         now = self.journal.now()
         behind = so_far.checked < len(self.journal.operations)
-        self.journal.publish(
-            JudgedSoFar(
-                now,
-                so_far.verdict,
-                so_far.checked,
-                max(0, now - so_far.at_ns) if behind else 0,
-                so_far.limit,
-            )
-        )
+        lag_ns = max(0, now - so_far.at_ns) if behind else 0
+        self.journal.publish(JudgedSoFar(now, so_far.verdict, so_far.checked, lag_ns, so_far.limit))
         if so_far.violation is None or self._noticed:
             return False
         self._noticed = True

@@ -11,8 +11,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness.core.circumstances import restarted_by
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
@@ -53,28 +51,27 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     killed = any(it.partition(":")[0] == "kill" for it in shorter.spec.nemeses)
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
-    with TemporaryDirectory(prefix="harness-") as folder:
-        trials = Trials(signature, Path(folder), time.monotonic() + LIMIT_S, each=1)
-        try:
-            if trials(replace(shorter, schedule=before)) is None:
-                return record
-            rest = {step.id: tuple(it for it in before if it is not step) for step in before}
-            needed = [
-                name
-                for name, others in rest.items()
-                if trials(replace(shorter, schedule=others)) is None
-            ]
-            restarts = [
-                fault.id
-                for fault in record.faults
-                if fault.id in needed
-                and any(
-                    trials(replace(killing, schedule=schedule))
-                    for schedule in _with_plain_restart(before, fault, record)
-                )
-            ]
-        except SearchEnded:
+    trials = Trials(signature, None, time.monotonic() + LIMIT_S, each=1)
+    try:
+        if trials(replace(shorter, schedule=before)) is None:
             return record
+        rest = {step.id: tuple(it for it in before if it is not step) for step in before}
+        needed = [
+            name
+            for name, others in rest.items()
+            if trials(replace(shorter, schedule=others)) is None
+        ]
+        restarts = [
+            fault.id
+            for fault in record.faults
+            if fault.id in needed
+            and any(
+                trials(replace(killing, schedule=schedule))
+                for schedule in _with_plain_restart(before, fault, record)
+            )
+        ]
+    except SearchEnded:
+        return record
     if trials.odd:  # A run that could not be made shows nothing.
         return record
     ending = replace(record.ending, needed=tuple(needed), plain_restarts=tuple(restarts))

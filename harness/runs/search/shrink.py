@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -70,6 +70,7 @@ class Trials:
     """Runs smaller plans, each with up to ``each`` seeds.
 
     Attributes:
+        scratch: where the runs get their temporary folders. None means the system's usual place.
         until: when the search must end, on the monotonic clock in seconds.
         most: the maximum number of runs. 0 means no limit.
         tried: the number of runs so far.
@@ -79,13 +80,13 @@ class Trials:
     """
 
     signature: Signature
-    scratch: Path
+    scratch: Path | None
     until: float
     each: int = TRIALS
     most: int = 0
     tried: int = 0
     odd: int = 0
-    interrupted: bool = field(default=False)
+    interrupted: bool = False
     took_s: float = 0.0
     """How long the last run took, in seconds."""
     all_checks: bool = False
@@ -117,7 +118,7 @@ class Trials:
     def _once(self, plan: Plan) -> Failure | None:
         self.tried += 1
         checkers = None if self.all_checks else [self.signature.checker]
-        with TemporaryDirectory(dir=self.scratch) as folder:
+        with TemporaryDirectory(prefix="harness-", dir=self.scratch) as folder:
             try:
                 record = run_quietly(prepare_again(plan), Path(folder), checkers=checkers)
             except (UsageError, EnvironmentFailure):
@@ -137,12 +138,13 @@ class Trials:
             return failure
 
 
-def signature_of(record: RunRecord, check: str | None = None) -> Signature:
+def signature_of(record: RunRecord, check: str | None = None, task: str = "shrink") -> Signature:
     """Identifies the first violation of a run. Later violations may only be its consequences.
 
     Args:
         record: the run.
         check: only violations that this check found.
+        task: what the user wants to do with the violation, for the error message.
 
     Raises:
         UsageError: there is no such violation.
@@ -150,7 +152,7 @@ def signature_of(record: RunRecord, check: str | None = None) -> Signature:
     found = first_violation(record, check)
     if found is None:
         words = "no check found a violation" if check is None else f"{check} found no violation"
-        raise UsageError(f"{record.folder}: nothing to shrink: {words}")
+        raise UsageError(f"{record.folder}: nothing to {task}: {words}")
     return found
 
 
@@ -206,13 +208,5 @@ def require_failure(first: Failure, attempts: Trials) -> None:
 
 def size(failure: Failure) -> str:
     """The size of a failing plan: ``1 fault, 3 nodes, 2 clients, 5 calls, 0.5 s of load``."""
-    plan, script = failure.plan, failure.script
-    return ", ".join(
-        (
-            counted(len(plan.schedule), "fault"),
-            counted(len(plan.nodes), "node"),
-            counted(len(script.clients), "client"),
-            counted(len(script.calls) + len(script.final), "call"),
-            f"{plan.spec.time_limit_s:.1f} s of load",
-        )
-    )
+    parts = (counted(number, part) for part, number in failure.counts().items())
+    return f"{', '.join(parts)}, {failure.plan.spec.time_limit_s:.1f} s of load"

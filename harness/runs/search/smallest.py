@@ -35,8 +35,8 @@ class Smallest:
 
     def offer(self, failure: Failure, folder: Path) -> None:
         """Takes over the folder of a failed trial, unless its run is larger than the original."""
-        sizes = zip(_sizes(failure), _sizes(self.original), strict=True)
-        if any(new > old for new, old in sizes):
+        most = self.original.counts()
+        if any(number > most[part] for part, number in failure.counts().items()):
             return
         before, kept = self.folder, Path(mkdtemp(dir=self.scratch))
         self.failure, self.folder = failure, folder.replace(kept)
@@ -66,9 +66,3 @@ def as_result(plan: Plan, origin: str) -> Plan:
     families = {step.fault.kind for step in plan.schedule}
     nemeses = tuple(name for name in plan.spec.nemeses if variant_of(name)[0] in families)
     return replace(plan, spec=replace(plan.spec, nemeses=nemeses), shrunk_from=origin)
-
-
-def _sizes(failure: Failure) -> tuple[int, int]:
-    """The numbers of clients and calls. The search never adds faults, nodes or time."""
-    script = failure.script
-    return len(script.clients), len(script.calls) + len(script.final)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.programs import programs_of
 from harness.core.verdict import ExitCode
-from harness.runs.execute import run_once
+from harness.runs.execute import completed, run_once
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
 from harness.runs.series.job import summary_of
@@ -165,11 +164,7 @@ def _first_run(ends: set[ExitCode], spec: RunSpec, tries: int, out: Path) -> Run
             programs.get(program.origin)
     for seed in range(1, tries + 1):
         again = replace(spec, seed=seed)
-        began = time.perf_counter()
-        record = run_once(prepare(again), out)
-        if record.interrupted:
-            raise KeyboardInterrupt
-        summary = summary_of(record, again, time.perf_counter() - began)
+        summary = summary_of(completed(run_once(prepare(again), out)), again, wall_s=0.0)
         if summary.exit_code in ends:
             break
     return summary

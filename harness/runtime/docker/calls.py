@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, ParamSpec, TypeVar
 
-from harness.core.tasks import first_cause
+from harness.core.tasks import task_group
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -51,7 +51,6 @@ async def together(*work: Coroutine[Any, Any, T]) -> list[T]:
     If one fails, the others are cancelled before its exception is raised. :func:`asyncio.gather`
     would leave them running, and they would create more containers during cleanup.
     """
-    with first_cause():
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(item) for item in work]
+    async with task_group() as group:
+        tasks = [group.create_task(item) for item in work]
     return [task.result() for task in tasks]

@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any, TypeVar
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.tasks import first_cause, shielded
+from harness.core.tasks import shielded, task_group
 from harness.runtime.remote.connection import Connection, connected
 from harness.runtime.remote.site import Site
 from harness.runtime.transport import ANSWER_S
@@ -164,12 +164,11 @@ async def started(sites: Sequence[Site]) -> AsyncIterator[Agents]:
     stacks = [AsyncExitStack() for _ in sites]
     endings = []
     try:
-        with first_cause():
-            async with asyncio.TaskGroup() as group:
-                tasks = [
-                    group.create_task(stack.enter_async_context(connected(site)))
-                    for stack, site in zip(stacks, sites, strict=True)
-                ]
+        async with task_group() as group:
+            tasks = [
+                group.create_task(stack.enter_async_context(connected(site)))
+                for stack, site in zip(stacks, sites, strict=True)
+            ]
         agents = Agents([it.result() for it in tasks])
         endings = [asyncio.create_task(agents.end_after_loss(it)) for it in agents.connections]
         yield agents

@@ -216,7 +216,8 @@ def test_no_call_begins_at_an_uncalled_node() -> None:
         assert next(looks) >= 3 or not recorder.events
         return next(looks) < 6
 
-    asyncio.run(work.run(60.0, is_avoided=is_avoided))
+    work.is_avoided = is_avoided
+    asyncio.run(work.run(60.0))
     assert next(looks) >= 6
     assert len([event for event in recorder.events if isinstance(event, Invoke)]) == 2
 

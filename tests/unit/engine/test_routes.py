@@ -53,7 +53,8 @@ def load(answer, functions=("read", "write"), avoided=()):
         ]
         for worker in workers:
             worker.route = Route(worker.node, NODES)
-        await asyncio.gather(*(it.run(10, is_avoided=avoided.__contains__) for it in workers))
+            worker.is_avoided = avoided.__contains__
+        await asyncio.gather(*(it.run(10) for it in workers))
         assert all(it.closed for it in clients) and not journal.open
         return sorted(journal.operations, key=lambda it: it.index)
 
