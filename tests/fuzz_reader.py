@@ -205,7 +205,7 @@ def _read(read):
         return None, str(error)
     history = recorded.history
     untied = history.untied and ([*history.untied.operations], history.untied.warnings)
-    rest = replace(history, operations=(), untied=None)
+    rest = replace(history, operations=(), untied=None), [it.id for it in recorded.assumptions]
     return recorded, (recorded.format, recorded.header, repr([*history.operations]), untied, rest)
 
 

@@ -23,52 +23,50 @@ from harness.core.columns import Columns, having, of_file
 from harness.core.errors import FormatError
 from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
-from harness.histories.assemble import FAILED_READS, TIED, calls_again
 from harness.histories.entry import process_of
+from harness.histories.field_names import other_fields, unusual_fields, version_names
+from harness.histories.guesses.clients import CALLS_AGAIN, calls_again
 from harness.histories.guesses.doubts import may_expire
-from harness.histories.guesses.versions import may_have_versions, version_names
+from harness.histories.guesses.ties import TIED
+from harness.histories.guesses.times import GO_BACK, unit_of
+from harness.histories.guesses.versions import may_have_versions
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.reading import Assumption, Recorded
 from harness.histories.syntax.encodings import ESCAPED_ACCENT
-from harness.histories.syntax.field_names import other_fields, unusual_fields
-from harness.histories.times import goes_back, unit_of
 
 if TYPE_CHECKING:
     from quorum_harness_native import Recording
 
 Syntax: TypeAlias = Literal["edn", "json", "jepsen-log", "jsonl"]
 
-_OF_FORMS = re.compile(
-    rf"values are (taken as )?\[key value\]|{FAILED_READS}|processes with|times are taken"
-)
-"""Matches the warnings that depend only on the forms, so the sample has them too."""
-_OF_ORDER = re.compile(rf"process .* calls again|{TIED}|{goes_back('times')}")
-"""Matches the warnings that depend on the order of all events."""
+_OF_ORDER = (CALLS_AGAIN, TIED.id, GO_BACK["times"].id)
+"""The assumptions that depend on the order of all events. The core finds them itself."""
 _KEYWORD = re.compile(r"^:(.*)", re.MULTILINE)
 
 
 class Plain(NamedTuple):
     """A history that the core has read. ``repeats``: whether lines may be recorded twice."""
 
-    history: History
+    recorded: Recorded
     repeats: bool
 
 
-def read_own(file: BinaryIO, path: str) -> tuple[Header, History] | None:
+def read_own(file: BinaryIO, path: str) -> Recorded | None:
     """Reads a history in the project's own format, from the current position of the file."""
     first = file.readline()
     try:
-        header, _ = read_jsonl(first, path)
+        header = read_jsonl(first, path).header
     except FormatError:
         return None
     if header.version != Header().version:
         return None
-    found = read_plain(file, "jsonl", lambda sample: read_jsonl(first + sample, path)[1])
-    return None if found is None else (header, found.history)
+    found = read_plain(file, "jsonl", lambda sample: read_jsonl(first + sample, path))
+    return None if found is None else found.recorded
 
 
 def read_plain(
-    file: BinaryIO, syntax: Syntax, interpret: Callable[[bytes], History], head: bytes = b""
+    file: BinaryIO, syntax: Syntax, interpret: Callable[[bytes], Recorded], head: bytes = b""
 ) -> Plain | None:
     """Reads events from the current position of a file.
 
@@ -85,29 +83,35 @@ def read_plain(
         sample = interpret(recording.sample)
     except FormatError:
         return None
-    warnings = [it for it in sample.warnings if not _OF_ORDER.match(it)]
-    own, scale = syntax == "jsonl", 1
-    if not all(map(_OF_FORMS.match, warnings)) or (not own and _needs_all_values(sample)):
+    kept = [it for it in sample.assumptions if it.id not in _OF_ORDER]
+    if not all(it.depends_only_on_forms for it in kept):
         return None
+    if syntax != "jsonl" and _needs_all_values(sample.history):
+        return None
+    scale = 1
     if recording.times is not None and (syntax == "json" or recording.float_times):
-        scale, words = unit_of([it if recording.float_times else int(it) for it in recording.times])
-        if words not in warnings:
+        scale, unit = unit_of([it if recording.float_times else int(it) for it in recording.times])
+        if unit not in kept:
             return None
-    found = recording.rows(sorted(sample.operations, key=attrgetter("index")), scale, not own)
-    if found is None:
+    return _like_sample(recording, syntax, replace(sample, assumptions=tuple(kept)), scale)
+
+
+def _like_sample(
+    recording: Recording, syntax: Syntax, sample: Recorded, scale: int
+) -> Plain | None:
+    """Lets the core make all operations. ``scale`` is the unit of times, in nanoseconds."""
+    own, forms = syntax == "jsonl", sorted(sample.history.operations, key=attrgetter("index"))
+    if (found := recording.rows(forms, scale, not own)) is None:
         return None
     rows, tied_rows, order, repeats = found
     if own and order == "untimed" and recording.has_nemesis:
         return None  # Its events count in the places of the others.
-    later = (at for at, it in enumerate(warnings) if it.startswith(("values", "processes")))
-    place = len(warnings) if own else next(later, len(warnings))
-    warnings[place:place] = _order_warnings(recording, Columns(rows), order, syntax)
-    untied = None
+    history = History(of_file(rows, list if own else tuple), timed=order != "untimed")
     if tied_rows is not None and syntax == "json" and recording.lacks_index:
-        others = tuple(it for it in warnings if not it.startswith((TIED, "times are")))
-        untied = History(of_file(tied_rows, tuple), others)
-    history = History(of_file(rows, list if own else tuple), tuple(warnings), order != "untimed")
-    return Plain(replace(history, untied=untied), repeats and syntax == "json")
+        history = replace(history, untied=History(of_file(tied_rows, tuple)))
+    assumed = *sample.assumptions, *_of_order(recording, Columns(rows), order, syntax)
+    recorded = Recorded(sample.format, sample.header, history).assuming(*assumed)
+    return Plain(recorded, repeats and syntax == "json")
 
 
 def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
@@ -137,9 +141,9 @@ def _needs_all_values(sample: History) -> bool:
     )
 
 
-def _order_warnings(
+def _of_order(
     recording: Recording, operations: Columns, order: str, syntax: Syntax
-) -> Iterator[str]:
+) -> Iterator[Assumption]:
     own = syntax == "jsonl"
     if recording.again is not None and not own:
         process, index, before, count = recording.again
@@ -149,4 +153,4 @@ def _order_warnings(
     if order == "tied" and not own:
         yield TIED
     if order == "unsorted":
-        yield goes_back("times")
+        yield GO_BACK["times"]

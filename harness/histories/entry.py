@@ -1,18 +1,24 @@
-"""An event of another tool's history file, before it is interpreted."""
+"""An event of another tool's history file."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from functools import lru_cache
+from typing import Any, NamedTuple
 
-from harness.core.record import record
+from harness.core.operations import Outcome
 from harness.core.values import Value
+from harness.histories.field_names import Fields
+
+TYPES = ("invoke", *(it.value for it in Outcome))
+"""The types of events."""
 
 
-@record
+@dataclass(slots=True)
 class Entry:
-    """An event as it is in the file, whatever the file's syntax.
+    """An event of a file, whatever the file's syntax.
 
-    :func:`harness.histories.assemble.assemble` converts entries to operations.
+    The guesses change entries in place, because copies would slow down long files.
 
     Attributes:
         at: the offset in the text where the event begins. Errors name its line and column.
@@ -22,7 +28,7 @@ class Entry:
         value: the argument or the result. A keyword is a text that begins with its colon, so that
             ``:a`` is not ``"a"``.
         key: the key of the object that the event is about, if the file has a separate field for it.
-        time: nanoseconds since an arbitrary instant. None if the file has no time.
+        time: the time as it is in the file, or None. The guesses make a whole number of it.
         index: the number that the file gives to the event. None if it gives none.
         error: the reason of a failure in any form, such as a word or a list with a word in it.
         node: the node that the client talked to.
@@ -39,28 +45,24 @@ class Entry:
     f: str
     value: Value = None
     key: Value = None
-    time: int | None = None
+    time: Any = None
     index: int | None = None
-    error: Value = None
+    error: Any = None
     node: str | None = None
     version: Value = None
     condition: Value = None
     others: tuple[tuple[str, Value], ...] = ()
+    of: None = None
+    position: None = None
+    """Only the project's own format has ``of`` and ``position``."""
 
-    def numbered(self, index: int | None, time: int | None) -> Entry:
-        """A copy of the event with another index and time.
 
-        This is faster than ``dataclasses.replace``.
-        """
-        at, process, type, f, value = self.at, self.process, self.type, self.f, self.value
-        rest = self.error, self.node, self.version, self.condition, self.others
-        return Entry(at, process, type, f, value, self.key, time, index, *rest)
+class Answer(NamedTuple):
+    """A call whose completion states no outcome, with the fields that may show it."""
 
-    def with_value(self, value: Value) -> Entry:
-        """A copy of the event with another value. This is faster than ``dataclasses.replace``."""
-        rest = self.error, self.node, self.version, self.condition, self.others
-        at, process, type, f = self.at, self.process, self.type, self.f
-        return Entry(at, process, type, f, value, self.key, self.time, self.index, *rest)
+    call: Entry
+    completion: Entry
+    fields: Fields
 
 
 @lru_cache(maxsize=10_000)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -17,17 +17,18 @@ from harness.core.errors import FormatError, UsageError
 from harness.core.gc_control import gc_disabled
 from harness.core.native import COMPILED
 from harness.core.operations import History
+from harness.histories.assemble import EventError
 from harness.histories.compiled_reader import Syntax, read_own, read_plain
-from harness.histories.guesses.doubts import Doubt, doubts
+from harness.histories.guesses.order import interpret
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.memory_cap import within_memory
-from harness.histories.source import find_history, opened, read_bytes, read_whole
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
+from harness.histories.source import Text, find_history, opened, read_bytes, read_whole
 from harness.histories.syntax.csv_history import is_table, read_csv
-from harness.histories.syntax.edn import Text
 from harness.histories.syntax.edn_history import read_edn
 from harness.histories.syntax.encodings import as_utf8, with_composed_letters
-from harness.histories.syntax.jepsen_log import LOGGED, OPERATION, read_jepsen_log
+from harness.histories.syntax.jepsen_log import LOGGED, OPEN_END, OPERATION, read_jepsen_log
 from harness.histories.syntax.json_history import read_json
 from harness.histories.syntax.other_files import describe_binary, describe_text
 from harness.histories.syntax.sessions import read_awdit, read_plume, session_format
@@ -39,6 +40,15 @@ None means that this is decided by looking at the events.
 """
 _EXTERNAL = tuple(f"{name}{how}" for name in ("edn", "json", "csv", "jepsen-log") for how in _KEYED)
 FORMATS = ("auto", "jsonl", *_EXTERNAL, "porcupine-kv", "awdit", "plume")
+_READERS: Mapping[str, Callable[[Reading], None]] = {
+    "edn": read_edn,
+    "json": read_json,
+    "csv": read_csv,
+    "jepsen-log": read_jepsen_log,
+    "porcupine-kv": read_edn,
+    "awdit": read_awdit,
+    "plume": read_plume,
+}
 _SYNTAX: Mapping[str, Syntax] = {
     "edn": "edn",
     "porcupine-kv": "edn",
@@ -54,19 +64,6 @@ _COPIES = 6
 """Python needs about this many times the size of a file, or more."""
 _KEPT_BYTES = 1 << 25
 """A larger file is not kept in memory for the doubts, but read again."""
-
-
-@dataclass(frozen=True, slots=True)
-class Recorded:
-    """A history with its format. ``header`` has default values for formats without a header.
-
-    ``doubts`` returns the other possible readings of the file.
-    """
-
-    format: str
-    header: Header
-    history: History
-    doubts: Callable[[], Iterable[Doubt]] = field(default=tuple, repr=False, compare=False)
 
 
 def read_history(path: Path, format: str = "auto") -> Recorded:
@@ -88,7 +85,7 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
         if found.parent == path:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
-        return _with_warning(recorded, words)
+        return recorded.assuming(Assumption("newest-run", words))
     with ExitStack() as stack:
         with within_memory(path):
             file = stack.enter_context(opened(path))
@@ -107,23 +104,18 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     head = file.read(_HEAD_BYTES)
     file.seek(start)
     if format == "jsonl" or (format == "auto" and _OWN_HEADER.match(head)):
-        own = read_own(file, str(path))
-        return own and Recorded("jsonl", *own)
+        return read_own(file, str(path))
     text = Text(head.decode(errors="replace"), str(path))
     try:
         syntax = _SYNTAX.get((recognise(text) if format == "auto" else format).partition(":")[0])
     except FormatError:
         return None
     first = OPERATION.match(text.content) if syntax == "jepsen-log" else None
-    sample: list[Recorded] = []
-
-    def interpret(raw: bytes) -> History:
-        sample.append(read_in_python(raw, path, format))
-        return sample[0].history
-
     prefix = (first["head"] or "").encode() if first else b""
-    plain = syntax and read_plain(file, syntax, interpret, prefix)
-    if plain is None or _SYNTAX.get((known := sample[0].format).partition(":")[0]) != syntax:
+    plain = syntax and read_plain(
+        file, syntax, lambda raw: read_in_python(raw, path, format), prefix
+    )
+    if plain is None or _SYNTAX.get(plain.recorded.format.partition(":")[0]) != syntax:
         return None
     # The text matters for the doubts only if lines may have been recorded twice.
     source: bytes | Path = b""
@@ -131,16 +123,22 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
         large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
         file.seek(0)
         source = path.resolve() if large else file.read()
-    return Recorded(known, Header(), plain.history, partial(_doubts, source, known, plain.history))
+    return replace(plain.recorded, doubts=partial(_doubts, source, plain.recorded))
 
 
-def _doubts(source: bytes | Path, format: str, history: History) -> Iterable[Doubt]:
-    def read(text: Text) -> History:
-        plain = _read_compiled(BytesIO(text.content.encode()), Path(), format)
-        return _read(text, format) if plain is None else plain.history
+def _doubts(source: Text | bytes | Path, recorded: Recorded) -> Iterator[Doubt]:
+    """The other readings of all assumptions about a file."""
 
-    raw = read_bytes(source) if isinstance(source, Path) else source
-    return doubts(Text(as_utf8(raw).decode(), ""), format, history, read)
+    def read(changed: str) -> History:
+        raw = BytesIO(changed.encode())
+        plain = None if isinstance(source, Text) else _read_compiled(raw, Path(), recorded.format)
+        return (plain or read_text(Text(changed, ""), recorded.format)).history
+
+    content = read_bytes(source) if isinstance(source, Path) else source
+    text = content if isinstance(content, Text) else Text(as_utf8(content).decode(), "")
+    for assumption in recorded.assumptions:
+        if assumption.other_reading is not None:
+            yield from assumption.other_reading(Doubted(recorded.history, text, read))
 
 
 def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
@@ -153,48 +151,45 @@ def read_in_python(raw: bytes, path: Path, format: str = "auto") -> Recorded:
         raise FormatError(f"{path}:1:1: expected a history, but {other}")
     raw, merged = with_composed_letters(as_utf8(raw))
     if format == "jsonl" or (format == "auto" and _OWN_HEADER.match(raw)):
-        return _with_warning(Recorded("jsonl", *read_jsonl(raw, str(path))), merged)
+        return read_jsonl(raw, str(path)).assuming(*merged)
     text = Text(_decoded(raw, str(path)), str(path))
     del raw
     known = recognise(text) if format == "auto" else format
     try:
-        history = _read(text, known)
+        return read_text(text, known).assuming(*merged)
     except FormatError as error:
         hint = f" (read as {known}; --format selects another format)" if format == "auto" else ""
         raise FormatError(f"{error}{hint}") from None
-    readings = partial(doubts, text, known, history, partial(_read, format=known))
-    return _with_warning(Recorded(known, Header(), history, readings), merged)
 
 
-def _with_warning(recorded: Recorded, words: str | None) -> Recorded:
-    if words is None:
-        return recorded
-    warnings = (words, *recorded.history.warnings)
-    return replace(recorded, history=replace(recorded.history, warnings=warnings))
+def read_text(text: Text, format: str) -> Recorded:
+    """Reads a text in the format of another tool.
 
-
-def _read(text: Text, format: str) -> History:
+    Raises:
+        FormatError: see :func:`read_history`.
+    """
     name, colon, how = format.partition(":")
-    keyed = _KEYED[colon + how]
+    reading = Reading(name, text, keyed=_KEYED[colon + how])
+    try:
+        _read(reading, _READERS[name])
+    except FormatError:
+        if not reading.assumes(OPEN_END):
+            raise
+        reading = Reading(name, text, keyed=_KEYED[colon + how])
+        _read(reading, partial(read_jepsen_log, cut_off=True))
+    recorded = Recorded(format, Header(), reading.history).assuming(*reading.assumptions)
+    return replace(recorded, doubts=partial(_doubts, text, recorded))
+
+
+def _read(reading: Reading, syntax: Callable[[Reading], None]) -> None:
     try:
         with gc_disabled():
-            match name:
-                case "json":
-                    return read_json(text, keyed)
-                case "csv":
-                    return read_csv(text, keyed)
-                case "jepsen-log":
-                    return read_jepsen_log(text, keyed)
-                case "porcupine-kv":
-                    return read_edn(text, porcupine=True)
-                case "awdit":
-                    return read_awdit(text)
-                case "plume":
-                    return read_plume(text)
-                case _:
-                    return read_edn(text, keyed=keyed)
+            syntax(reading)
+            interpret(reading)
+    except EventError as error:
+        raise reading.text.error(error.event.at, str(error)) from None
     except RecursionError:
-        raise text.error(0, TOO_DEEP) from None
+        raise reading.text.error(0, TOO_DEEP) from None
 
 
 _OWN_HEADER = re.compile(rb'\s*\{[^{}\n]*"format"\s*:')

@@ -9,7 +9,7 @@ import msgspec
 
 from harness.core.operations import Event, Invoke
 from harness.core.stored_formats import STORED
-from harness.core.values import Value, thaw
+from harness.core.values import Value, freeze, thaw
 
 FORMAT = "quorum-harness-history"
 VERSION = STORED["history.jsonl"].version
@@ -116,3 +116,8 @@ class HistoryWriter:
 
 def _plain(value: Value) -> object:
     return value if value.__class__ in SCALARS else thaw(value)
+
+
+def frozen(data: Any) -> Any:
+    """Does the same as ``freeze``, but faster for the most frequent types."""
+    return data if data.__class__ in SCALARS else freeze(data)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
 from math import inf
@@ -14,21 +14,21 @@ import msgspec
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.errors import FormatError
 from harness.core.gc_control import gc_disabled
-from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
+from harness.core.operations import FIRST_FINAL, MISMATCH, History
 from harness.core.stored_formats import STORED
 from harness.core.transactions import TXN
-from harness.core.values import freeze
-from harness.histories.assemble import OUTCOMES, process_numbers, says_mismatch, was_refused
-from harness.histories.guesses.versions import version_fields
-from harness.histories.jsonl import FORMAT, SCALARS, VERSION, Header, Line
-from harness.histories.pairing import pair
-from harness.histories.times import EventError, ordered
+from harness.histories.assemble import EventError, assemble, pair
+from harness.histories.field_names import version_fields
+from harness.histories.guesses.clients import process_numbers
+from harness.histories.guesses.outcomes import is_refusal
+from harness.histories.guesses.times import usable_times
+from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
+from harness.histories.reading import CUT_OFF, Assumption, Recorded
 
-_UNANSWERED = Line(type="info", process=0, error="no completion recorded")
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
-def read_jsonl(raw: bytes, path: str) -> tuple[Header, History]:
+def read_jsonl(raw: bytes, path: str) -> Recorded:
     """Reads the header and the history from the content of a file.
 
     If the last line is cut off (it has no newline and is not JSON), it is left out with a warning.
@@ -43,30 +43,19 @@ def read_jsonl(raw: bytes, path: str) -> tuple[Header, History]:
     rest = memoryview(raw)[len(first) :]  # no copy of a long history
     if header.version != STORED["history.jsonl"].version:
         rest = memoryview(_converted(bytes(rest), header.version, path))
-    warnings: list[str] = []
     with gc_disabled():
-        lines = _decode(rest, path, warnings)
-        for place, line in enumerate(lines) if _has_many_brackets(raw) else ():
-            if is_too_deep([line.key, line.value]):
-                raise FormatError(f"{path}:{_line_number(rest, place)}:1: {TOO_DEEP}")
+        lines, assumed = _decode(rest, path)
         if _has_other_versions(rest):
-            warnings.append("versions are not judged: in this format, only `position` is")
-        lines, places = _of_clients(lines)
-        # Only histories of the harness have an origin. In them, processes from FIRST_FINAL on are
-        # those of the final reads, and keep their numbers.
-        below = inf if header.origin_monotonic_ns else FIRST_FINAL
-        numbers = process_numbers((line.process for line in lines), warnings, below)
+            words = "versions are not judged: in this format, only `position` is"
+            assumed.append(Assumption("versions", words))
         try:
-            # Equal times are used as they are. A call and a return at one instant count as
-            # concurrent, so no violation can follow from their order.
-            processes = [line.process for line in lines]
-            times = ordered(processes, [line.time for line in lines], warnings)
-            operations = _operations(lines, places, times or places, numbers)
+            for line in lines if _has_many_brackets(raw) else ():
+                if is_too_deep([line.key, line.value]):
+                    raise EventError(line, TOO_DEEP)
+            return _recorded(header, lines).assuming(*assumed)
         except EventError as error:
-            number = _line_number(rest, places[error.place])
-            raise FormatError(f"{path}:{number}:1: {error}") from None
-    operations.sort(key=attrgetter("start"))
-    return header, History(operations, tuple(warnings), timed=times is not None)
+            place = next(at for at, line in enumerate(lines) if line is error.event)
+            raise FormatError(f"{path}:{_line_number(rest, place)}:1: {error}") from None
 
 
 def _read_header(line: bytes, path: str) -> Header:
@@ -94,10 +83,10 @@ def _converted(raw: bytes, version: int, path: str) -> bytes:
     return b"\n".join(rows)
 
 
-def _decode(raw: memoryview, path: str, warnings: list[str]) -> list[Line]:
+def _decode(raw: memoryview, path: str) -> tuple[list[Line], list[Assumption]]:
     decoder = msgspec.json.Decoder(Line)
     try:
-        return decoder.decode_lines(raw)
+        return decoder.decode_lines(raw), []
     except _DECODE_ERRORS:
         pass  # The loop below finds the damaged line.
     lines: list[Line] = []
@@ -109,12 +98,11 @@ def _decode(raw: memoryview, path: str, warnings: list[str]) -> list[Line]:
             lines.append(decoder.decode(row))
         except _DECODE_ERRORS as error:
             if number == len(rows) + 1 and not isinstance(error, msgspec.ValidationError):
-                warnings.append(f"line {number} is cut off and was left out")
-                break
+                return lines, [Assumption(CUT_OFF, f"line {number} is cut off and was left out")]
             words = TOO_DEEP if isinstance(error, RecursionError) else error
             column = _column(row, error)
             raise FormatError(f"{path}:{number}:{column}: expected an event: {words}") from error
-    return lines
+    return lines, []
 
 
 def _has_many_brackets(raw: bytes) -> bool:
@@ -177,45 +165,34 @@ def _of_clients(lines: list[Line]) -> tuple[list[Line], Sequence[int]]:
     return [lines[place] for place in places], places
 
 
-def _operations(
-    lines: Sequence[Line],
-    places: Sequence[int],
-    times: Sequence[int],
-    numbers: Mapping[int | str, int],
-) -> list[Operation]:
-    """Combines calls and completions to operations.
+def _recorded(header: Header, lines: list[Line]) -> Recorded:
+    """Combines events to operations. Places in the file stand for missing indexes and times.
 
-    An event without an index gets its place in the file as index.
+    Equal times are used as they are. A call and a return at one instant count as concurrent, so no
+    violation can follow from their order.
 
     Raises:
         EventError: an event contradicts the others.
     """
-    indexes = [
-        place if line.index is None else line.index
-        for place, line in zip(places, lines, strict=True)
-    ]
-    operations: list[Operation] = []
-    for start, end in zip(*pair(lines, indexes, (line.of for line in lines)), strict=True):
-        invoke, complete = lines[start], _UNANSWERED if end is None else lines[end]
-        f, outcome = invoke.f, OUTCOMES[complete.type]
-        result, error = _value(complete.value), complete.error
-        if f is None:
-            raise EventError(start, "expected an event: this call has no `f`")
-        if outcome is Outcome.OK and was_refused(f, result):
-            outcome, result, error = Outcome.FAIL, None, MISMATCH
-        elif outcome is Outcome.FAIL and f == "cas" and says_mismatch(error):
-            error = MISMATCH
-        elif outcome is not Outcome.OK and f == TXN:
-            result = None
-        call = Call(f, _value(invoke.key), _value(invoke.value))
-        process, index = numbers[invoke.process], indexes[start]
-        node, position = complete.node or invoke.node, complete.position
-        at, until = times[start], None if end is None or outcome is Outcome.INFO else times[end]
-        operations.append(
-            Operation(index, process, call, outcome, at, until, result, error, node, position)
-        )
-    return operations
-
-
-def _value(data: Any) -> Any:
-    return data if data.__class__ in SCALARS else freeze(data)
+    lines, places = _of_clients(lines)
+    # Only histories of the harness have an origin. In them, processes from FIRST_FINAL on are
+    # those of the final reads, and keep their numbers.
+    below = inf if header.origin_monotonic_ns else FIRST_FINAL
+    processes, numbered = process_numbers(map(attrgetter("process"), lines), below)
+    timed, ordered = usable_times(lines)
+    for place, line in zip(places, lines, strict=True):
+        if line.index is None:
+            line.index = place
+        if not timed:
+            line.time = place
+    for call, end in (pairs := pair(lines)):
+        if call.f is None:
+            raise EventError(call, "expected an event: this call has no `f`")
+        call.key, call.value, end.value = frozen(call.key), frozen(call.value), frozen(end.value)
+        if is_refusal(call.f, end.type, end.value, end.error):
+            end.value = None if end.type == "ok" else end.value
+            end.type, end.error = "fail", MISMATCH
+        elif end.type != "ok" and call.f == TXN:
+            end.value = None
+    history = History(assemble(pairs, processes), timed=timed)
+    return Recorded("jsonl", header, history).assuming(*numbered, *ordered)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
 from importlib import import_module
 from io import BufferedReader, BytesIO, RawIOBase
 from pathlib import Path
@@ -32,6 +33,23 @@ _COMPRESSED = {
 """The first bytes of compressed files, with the module whose ``open`` reads them."""
 
 
+@dataclass(frozen=True, slots=True)
+class Text:
+    """A text with its path. It makes errors that name the line and the column."""
+
+    content: str
+    path: str
+
+    def error(self, at: int, words: str) -> FormatError:
+        """The exception for an error at an offset."""
+        column = at - (self.content.rfind("\n", 0, at) + 1) + 1
+        return FormatError(f"{self.path}:{self.line(at)}:{column}: {words}")
+
+    def line(self, at: int) -> int:
+        """The line of an offset. The first line is 1."""
+        return self.content.count("\n", 0, at) + 1
+
+
 @contextmanager
 def opened(path: Path) -> Iterator[BinaryIO]:
     """The content of a file or pipe, decompressed. It can be read several times.
@@ -40,35 +58,26 @@ def opened(path: Path) -> Iterator[BinaryIO]:
         UsageError: the path cannot be read.
         FormatError: the compressed data is damaged.
     """
+    if path == STANDARD_INPUT and sys.stdin is None:
+        raise UsageError("-: standard input is closed")
     try:
-        if path != STANDARD_INPUT and path.is_file():
-            with path.open("rb") as file:
-                module = _module_for(file.peek())
-                yield file if module is None else BufferedReader(_Unpacked(file, module, path))
-        else:
-            yield BytesIO(read_bytes(path))
+        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else path.open("rb") as given:
+            is_pipe = path == STANDARD_INPUT or not path.is_file()
+            file = BytesIO(read_whole(given, copies=2)) if is_pipe else given
+            head = file.read(max(map(len, _COMPRESSED)))
+            file.seek(0)
+            if start := next(filter(head.startswith, _COMPRESSED), None):
+                file = BufferedReader(_Unpacked(file, _COMPRESSED[start], path))
+                file = BytesIO(read_whole(file, copies=2)) if is_pipe else file
+            yield file
     except OSError as error:
         raise UsageError(f"{path}: {error.strerror}") from error
 
 
 def read_bytes(path: Path) -> bytes:
-    """The whole content of a file or pipe, decompressed.
-
-    Raises:
-        UsageError: the path cannot be read.
-        FormatError: the compressed data is damaged.
-    """
-    if path == STANDARD_INPUT and sys.stdin is None:
-        raise UsageError("-: standard input is closed")
-    try:
-        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else path.open("rb") as file:
-            raw = read_whole(file, copies=2)
-    except OSError as error:
-        raise UsageError(f"{path}: {error.strerror}") from error
-    module = _module_for(raw)
-    if module is None:
-        return raw
-    return read_whole(BufferedReader(_Unpacked(BytesIO(raw), module, path)), copies=2)
+    """The whole content of a file or pipe (see :func:`opened`)."""
+    with opened(path) as file:
+        return read_whole(file, copies=2)
 
 
 def read_whole(file: BinaryIO, copies: int) -> bytes:
@@ -83,10 +92,6 @@ def read_whole(file: BinaryIO, copies: int) -> bytes:
         if content.tell() > most:
             raise MemoryError
     return content.getvalue()
-
-
-def _module_for(head: bytes) -> str | None:
-    return next((name for start, name in _COMPRESSED.items() if head.startswith(start)), None)
 
 
 class _Unpacked(RawIOBase):

@@ -1,7 +1,8 @@
 """Writes and reads the folders of runs. Also exports the readers and the writer of histories."""
 
-from harness.histories.formats import FORMATS, Recorded, read_history
+from harness.histories.formats import FORMATS, read_history
 from harness.histories.jsonl import Header, HistoryWriter
+from harness.histories.reading import Recorded
 from harness.store.digest import digest
 from harness.store.load import (
     is_run_folder,

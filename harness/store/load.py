@@ -18,8 +18,8 @@ from harness.core.plan import Plan
 from harness.core.protocols import Evidence
 from harness.core.run import Ending, Listed, PhaseSpan, RunRecord
 from harness.core.stored_formats import STORED
-from harness.core.text_numbers import with_equal_numbers
 from harness.histories.compiled_reader import read_own
+from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.source import opened
@@ -262,13 +262,13 @@ def _history(folder: Path, *, whole: bool = True) -> tuple[Header, History]:
     if whole and COMPILED is not None and path.is_file():
         with opened(path) as file:
             if plain := read_own(file, str(path)):
-                return plain[0], with_equal_numbers(plain[1])
+                return plain.header, for_model(plain, "numbers").history
     raw = _content(path, -1 if whole else HEADER_BYTES)
     if not raw:
         # A simulated run writes its history in large blocks, so a killed one may leave it empty.
         return Header(), History((), ("the run ended before any history was written",))
-    header, history = read_jsonl(raw if whole else raw.partition(b"\n")[0], str(path))
-    return header, with_equal_numbers(history)
+    recorded = read_jsonl(raw if whole else raw.partition(b"\n")[0], str(path))
+    return recorded.header, for_model(recorded, "numbers").history
 
 
 def _unfinished(history: History) -> Ending:

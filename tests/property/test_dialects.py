@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from harness.core.operations import Complete, Event, Invoke, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.edn_history import read_edn
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 from tests.edn_writer import write
 from tests.pairing import pair
 from tests.property.samples import register_events
@@ -110,5 +110,5 @@ def test_every_dialect_is_read(dialect: Dialect, seed: int, keys: tuple[Value, .
     operations = pair(events)
     # Without a read it is unknown whether a pair has a key.
     assume(any(it.call.f == "read" for it in operations))
-    history = read_edn(Text(write_events(events, dialect), "h.edn"))
+    history = read_text(Text(write_events(events, dialect), "h.edn"), "edn").history
     assert essence(history.operations) == essence(operations)

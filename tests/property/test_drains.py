@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from harness.checker import check
 from harness.core.verdict import Verdict
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.edn_history import read_edn
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 
 
 def clients_of_a_queue(rng: random.Random, length: int) -> str:
@@ -60,5 +60,5 @@ def clients_of_a_queue(rng: random.Random, length: int) -> str:
 @given(st.integers(0, 2**32))
 def test_a_correct_queue_is_never_a_violation(model: str, seed: int) -> None:
     text = clients_of_a_queue(random.Random(seed), 30)
-    result = check(read_edn(Text(text, "h.edn")), model)
+    result = check(read_text(Text(text, "h.edn"), "edn").history, model)
     assert result.verdict is not Verdict.INVALID, (text, result.reason)

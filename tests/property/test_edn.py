@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.errors import FormatError
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 from harness.histories.syntax import edn
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.edn_history import read_edn
 from tests.property.samples import register_events
 from tests.property.test_dialects import DIALECTS, Dialect, write_events
 from tests.property.test_formats_damage import damage
@@ -22,7 +22,7 @@ from tests.unit.store.kinds import KINDS, ops
 
 def read(content: str) -> str:
     try:
-        return repr(read_edn(Text(content, "h.edn")))
+        return repr(read_text(Text(content, "h.edn"), "edn").history)
     except FormatError as error:
         return str(error)
 

@@ -9,17 +9,26 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from harness.core.operations import MISMATCH
 from harness.core.values import Record, Value, freeze
-from harness.histories.assemble import FINDS, WITHOUT_ARGUMENT
-from harness.histories.entry import Entry
+from harness.histories.assemble import EventError
+from harness.histories.entry import Answer, Entry
+from harness.histories.field_names import Fields
 from harness.histories.guesses.function_names import usual_name
-from harness.histories.guesses.statuses import Status, is_error, is_indefinite, status_of
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.field_names import Fields
+from harness.histories.guesses.outcomes import FINDS, WITHOUT_ARGUMENT, unanswered
+from harness.histories.guesses.statuses import (
+    Status,
+    is_error,
+    is_indefinite,
+    is_phrase,
+    is_word,
+    status_of,
+)
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
@@ -35,10 +44,11 @@ class _Answer:
     """What an operation returned. ``f`` is the usual name of its function."""
 
     call: Entry
+    completion: Entry
+    fields: Fields
     f: str
     result: Any
     signs: list[_Sign]
-    version: Any
     blank: bool
     """Whether there is a field for the status, but it is empty."""
 
@@ -47,73 +57,113 @@ class _Answer:
         """The sign that decides the outcome."""
         return min(self.signs, key=lambda it: it[0].value, default=(Status.SUCCESS, None))
 
+    @property
+    def succeeded(self) -> bool:
+        """Whether no sign says otherwise."""
+        return self.sign[0] is Status.SUCCESS
 
-def completions(
-    text: Text, calls: Sequence[Entry], records: Sequence[Fields], warnings: list[str]
-) -> list[Entry]:
-    """The completion of each call. ``records`` has the fields with the answer to each call.
 
-    The word ``fail`` is a definite refusal only if the file has another word for unknown outcomes.
+def unstated_outcomes(reading: Reading) -> Iterator[Assumption]:
+    """Gives a type, a result and an error to each completion that states no outcome.
 
     Raises:
-        FormatError: a function never succeeded, unless an unknown status means success.
+        EventError: a function never succeeded, unless an unknown status means success.
     """
-    maps = (it.value for it in calls if isinstance(it.value, Record))
-    documents = {frozenset(name for name, _ in it.items) for it in maps} - {frozenset()}
-    swaps = (it.value for it in calls if isinstance(it.value, tuple))
-    written = {it.value for it in calls}.union(*swaps)
-    answers = [_answer(*pair, documents, written) for pair in zip(calls, records, strict=True)]
+    values = {it.call.value for it in reading.answers}
+    documents = {frozenset(dict(it.items)) for it in values if isinstance(it, Record) and it.items}
+    written = values.union(*(it for it in values if isinstance(it, tuple)))
+    answers = [_answer(it, documents, written) for it in reading.answers]
+    _check_results(answers, written)
+    _add_failures(answers, written)
     alike: dict[tuple[str, bool], list[_Answer]] = {}
     for answer in answers:
         alike.setdefault((answer.f, answer.call.condition is None), []).append(answer)
-    _check_results(text, answers, records, written)
-    # If writes return 0 as well, it means that there was no error.
-    if all(it.result != 0 for it in answers if it.f == "write"):
-        for it in answers:
-            if it.f == "delete" and it.result == 0 and it.sign[0] is Status.SUCCESS:
-                it.signs.append((Status.REFUSED, "nothing deleted"))
-    for it in () if any(f in ("add", "append") for f, _ in alike) else answers:
-        if it.f in FINDS and is_error(it.result) and it.result not in written:
-            it.signs.append((Status.ERROR, it.result))
     for group in alike.values():
         _compare(group, written)
         others = [it for it in group if it.sign[0] is Status.OTHER]
-        if len(others) > 1 and all(it.sign[0] is not Status.SUCCESS for it in group):
+        if len(others) > 1 and not any(it.succeeded for it in group):
             words = f"the status {others[0].sign[1]!r:.40} is unknown. Write ok, rejected or error"
-            raise text.error(others[0].call.at, words)
+            raise EventError(others[0].call, words)
+    return _complete(answers)
+
+
+def _add_failures(answers: Sequence[_Answer], written: Set[Value]) -> None:
+    """Adds the signs of deletes that returned 0, and of reads that returned an error."""
+    # If writes return 0 as well, it means that there was no error.
+    counts = all(it.result != 0 for it in answers if it.f == "write")
+    collects = any(it.f in ("add", "append") for it in answers)
+    for it in answers:
+        if counts and it.f == "delete" and it.result == 0 and it.succeeded:
+            it.signs.append((Status.REFUSED, "nothing deleted"))
+        if not collects and it.f in FINDS and is_error(it.result) and it.result not in written:
+            it.signs.append((Status.ERROR, it.result))
+
+
+def _complete(answers: Sequence[_Answer]) -> Iterator[Assumption]:
+    """Writes the outcomes into the completions.
+
+    The word ``fail`` is a definite refusal only if the file has another word for unknown outcomes.
+    """
     types = {Status.SUCCESS: "ok", Status.MISSING: "fail", Status.REFUSED: "fail"}
     if any(it.sign[0] is Status.UNKNOWN for it in answers):
         types[Status.FAILED] = "fail"
     unclear: Counter[str] = Counter()
-    found = []
+    phrased, nil = [], False
     for it in answers:
-        status, word = it.sign
+        (status, word), end = it.sign, it.completion
+        refusals = (word for status, word in it.signs if types.get(status) == "fail")
+        if types.get(status) == "fail" and all(map(is_phrase, refusals)):
+            phrased.append(it)
         if status is Status.MISSING and it.f in FINDS:
-            status, it.result = Status.SUCCESS, "" if it.result == "" else None
-            warnings += [] if _NIL in warnings else [_NIL]
-        kind = types.get(status, "info")
-        if kind == "info" and status is not Status.UNKNOWN:
+            status, it.result, nil = Status.SUCCESS, "" if it.result == "" else None, True
+        end.type, end.value = types.get(status, "info"), freeze(it.result)
+        end.error = None if status in (Status.SUCCESS, Status.UNKNOWN) else freeze(word)
+        if end.type == "info" and status is not Status.UNKNOWN:
             unclear[str(word).lower()[:40]] += 1
-        error = None if status in (Status.SUCCESS, Status.UNKNOWN) else freeze(word)
-        value, version = freeze(it.result), freeze(it.version)
-        found.append(replace(it.call, type=kind, value=value, error=error, version=version))
+    if nil:
+        yield Assumption("missing-as-nil", _NIL)
+    if phrased:
+        yield Assumption("phrases", other_reading=partial(_other_errors, phrased))
     for word, count in unclear.most_common(5):
-        warnings.append(f"operations with the status {word} may have taken effect: {count}")
-    return found
+        words = f"operations with the status {word} may have taken effect: {count}"
+        yield Assumption("unclear-status", words)
 
 
-def _answer(
-    call: Entry, fields: Fields, documents: Set[frozenset[str]], written: Set[Value]
-) -> _Answer:
+def _other_errors(answers: Sequence[_Answer], file: Doubted) -> Iterator[Doubt]:
+    """A phrase within a longer message may be about something else than the key."""
+    indexes = {it.call.index for it in answers}
+    status, word = answers[0].sign
+    meaning = "there was no such key" if status is Status.MISSING else "the call had no effect"
+    advice = "If it does, record it as not-found or rejected. Otherwise, record it as unknown."
+    other = [unanswered(it) if it.index in indexes else it for it in file.history.operations]
+    yield Doubt(f"the error {word!r:.80} means that {meaning}", advice, file.having(other))
+
+
+def _answer(answer: Answer, documents: Set[frozenset[str]], written: Set[Value]) -> _Answer:
     """Reads one answer.
 
     Data may look like a status. So ``written`` has all written values, and ``documents`` has the
     names of the fields of each written map.
     """
+    call, completion, fields = answer
     f, result = usual_name(call.f), fields.get("result")
     reads = f in WITHOUT_ARGUMENT
     stored = isinstance(result, dict) and any(names <= result.keys() for names in documents)
     inner = Fields({}) if stored else fields.within("result")
+    result, signs = _result(f, fields, inner, written)
+    if reads and not (inner.get("exists", True) and fields.get("exists") is not False):
+        result = None
+    version = next((it for it, _ in (inner.versions(), fields.versions()) if it is not None), None)
+    # A write creates at least version 1. So 0 is the default of an empty field.
+    if version is not None and (reads or version != 0):
+        completion.version = freeze(version)
+    blank = not signs and any(name in fields for name in ("status", "code", "ok"))
+    return _Answer(call, completion, fields, f, result, signs, blank)
+
+
+def _result(f: str, fields: Fields, inner: Fields, written: Set[Value]) -> tuple[Any, list[_Sign]]:
+    """Separates the result from the signs. ``inner`` are the fields within the result."""
+    result, reads = fields.get("result"), f in WITHOUT_ARGUMENT
     signs, errors = [*_signs(fields, f)], [*_errors(fields)]
     # In Porcupine's etcd model, only a compare-and-set uses the field `ok`.
     if "unknown" in inner:
@@ -125,33 +175,24 @@ def _answer(
         result = inner.get("value", inner.get("result", result if f == "acquire" else None))
     elif reads and fields.request() is fields:
         # The field `result` may have only a word for the outcome.
-        word = "value" in fields and _is_word(result) and result not in written
+        word = "value" in fields and is_word(result) and result not in written
         status = status_of(result) if word else None
         if status is not None and status is not Status.OTHER:
             signs.append((status, result))
             result = fields.get("value")
         elif "result" not in fields:
             result = fields.get("value")
-    signs = _with_errors(signs, errors, reads=reads)
-    if reads and not (inner.get("exists", True) and fields.get("exists") is not False):
-        result = None
-    version = next((it for it, _ in (inner.versions(), fields.versions()) if it is not None), None)
-    if version == 0 and not reads:
-        version = None  # A write creates at least version 1. This is the default of an empty field.
-    blank = not signs and any(name in fields for name in ("status", "code", "ok"))
-    return _Answer(call, f, result, signs, version, blank)
+    return result, _with_errors(signs, errors, reads=reads)
 
 
-def _check_results(
-    text: Text, answers: Sequence[_Answer], records: Sequence[Fields], written: Set[Value]
-) -> None:
-    """Raises FormatError if reads have a value but no result. It may be the expected value."""
-    reads = [pair for pair in zip(answers, records, strict=True) if pair[0].f in WITHOUT_ARGUMENT]
-    for answer, fields in reads if all(it.result is None for it, _ in reads) else ():
-        value = freeze(fields.get("value"))
-        if value is not None and value in written and answer.sign[0] is Status.SUCCESS:
+def _check_results(answers: Sequence[_Answer], written: Set[Value]) -> None:
+    """Raises EventError if reads have a value but no result. It may be the expected value."""
+    reads = [it for it in answers if it.f in WITHOUT_ARGUMENT]
+    for read in reads if all(it.result is None for it in reads) else ():
+        value = freeze(read.fields.get("value"))
+        if value is not None and value in written and read.succeeded:
             words = "all reads have an empty result, but this one has a value"
-            raise text.error(answer.call.at, f"{words}. Move it to the result, or remove it")
+            raise EventError(read.call, f"{words}. Move it to the result, or remove it")
 
 
 def _errors(fields: Fields) -> Iterator[_Sign]:
@@ -170,7 +211,7 @@ def _with_errors(stated: list[_Sign], errors: list[_Sign], *, reads: bool) -> li
     """
     failures = [word for it, word in stated if it in (Status.REFUSED, Status.FAILED, Status.ERROR)]
     # A flag does not count, because HTTP clients set `ok` to false for every 404.
-    if reads and any(map(_is_word, failures)):
+    if reads and any(map(is_word, failures)):
         stated = [it for it in stated if it[0] is not Status.MISSING]
     outcome = min((it for it, _ in stated), key=lambda it: it.value, default=Status.OTHER)
     if outcome is Status.OTHER:
@@ -200,9 +241,8 @@ def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
                 yield Status.ERROR, data
             case "changed", (False | 0):
                 # A write of the value that is already there may change nothing, too.
-                yield from (
-                    [] if f in (*WITHOUT_ARGUMENT, "delete") else [(Status.ERROR, "unchanged")]
-                )
+                if f not in (*WITHOUT_ARGUMENT, "delete"):
+                    yield Status.ERROR, "unchanged"
             case "changed", _:
                 yield Status.SUCCESS, data
             case _:
@@ -216,50 +256,50 @@ def _compare(answers: Sequence[_Answer], written: Set[Value]) -> None:
     call was probably refused.
     """
     f = answers[0].f
-    if any(it.signs and it.sign[0] is Status.SUCCESS for it in answers):
+    if any(it.signs and it.succeeded for it in answers):
         for it in answers:
             it.signs += [(Status.ERROR, "nil")] if it.blank else []
     if f in WITHOUT_ARGUMENT:
         return
-    results = [freeze(it.result) for it in answers if it.sign[0] is Status.SUCCESS]
-    given = [it for it in results if it is not None]
-    conditional = f in ("cas", "setnx", "acquire") or answers[0].call.condition is not None
-    # The first fencing tokens can be 0 and 1, but in this order.
-    flags = conditional and {*given} == {0, 1} and (f != "acquire" or given[0] == 1)
-    codes = f not in ("increment", "add", "acquire") and _HTTP.issuperset(given)
-    confirmed = conditional and any(given)
-    # Beside OK or a count, any other word is an error.
-    plain = f in ("increment", "decrement", "decr", "decrby", "delete") and not all(
-        map(_is_word, given)
-    )
-    plain = plain or Status.SUCCESS in map(status_of, filter(_is_word, {*given} - written))
-    found = f == "cas" and not flags and _returns_old_values(answers)
+    habits = _Habits(answers, written)
     for it in answers:
-        result, argument = it.result, it.call.value
-        sign: _Sign | None = None
-        if it.sign[0] is not Status.SUCCESS:
-            continue
-        if isinstance(result, bool):
-            unclear = f in ("write", "enqueue", "append") and result != argument
-            sign = (Status.ERROR, result) if unclear and not result else None
-        elif found and isinstance(argument, tuple):
-            sign = None if freeze(result) == argument[0] else (Status.ERROR, MISMATCH)
-        elif result is None:
-            sign = (Status.ERROR, "nil") if confirmed else None
-        elif flags or ((codes or _is_word(result)) and result not in written):
-            status = status_of(result) or (Status.ERROR if conditional else Status.OTHER)
-            sign = (
-                None
-                if status is Status.OTHER and not (plain and _is_word(result))
-                else (status, result)
-            )
-        if sign is not None:
+        if it.succeeded and (sign := habits.sign(it)) is not None:
             it.signs.append(sign)
             it.result = None
 
 
-def _is_word(result: object) -> bool:
-    return isinstance(result, str) and any(map(str.isalpha, result))
+class _Habits:
+    """What the successful calls of one function that changes something usually return."""
+
+    def __init__(self, answers: Sequence[_Answer], written: Set[Value]) -> None:
+        f, self.written = answers[0].f, written
+        given = [freeze(it.result) for it in answers if it.succeeded and it.result is not None]
+        self.conditional = f in ("cas", "setnx", "acquire") or answers[0].call.condition is not None
+        # The first fencing tokens can be 0 and 1, but in this order.
+        self.flags = self.conditional and {*given} == {0, 1} and (f != "acquire" or given[0] == 1)
+        self.codes = f not in ("increment", "add", "acquire") and _HTTP.issuperset(given)
+        self.confirms = self.conditional and any(given)
+        self.old_values = f == "cas" and not self.flags and _returns_old_values(answers)
+        # Beside OK or a count, any other word is an error.
+        counts = f in ("increment", "decrement", "decr", "decrby", "delete")
+        says_ok = Status.SUCCESS in map(status_of, filter(is_word, {*given} - written))
+        self.strict = says_ok or (counts and not all(map(is_word, given)))
+
+    def sign(self, answer: _Answer) -> _Sign | None:
+        """What the result of one call says about its outcome."""
+        result, argument = answer.result, answer.call.value
+        if isinstance(result, bool):
+            unclear = answer.f in ("write", "enqueue", "append") and result != argument
+            return (Status.ERROR, result) if unclear and not result else None
+        if self.old_values and isinstance(argument, tuple):
+            return None if (freeze(result),) == argument[:1] else (Status.ERROR, MISMATCH)
+        if result is None:
+            return (Status.ERROR, "nil") if self.confirms else None
+        if self.flags or ((self.codes or is_word(result)) and result not in self.written):
+            status = status_of(result) or (Status.ERROR if self.conditional else Status.OTHER)
+            if status is not Status.OTHER or (self.strict and is_word(result)):
+                return status, result
+        return None
 
 
 def _returns_old_values(swaps: Sequence[_Answer]) -> bool:

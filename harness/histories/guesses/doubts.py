@@ -1,119 +1,160 @@
-"""Other readings of a history file. A violation is certain only if every reading has one.
+"""Assumptions that are made about every file of a format, with their other readings.
 
-The readings are made only if there is a violation, because some of them read the file again.
+They are nearly always right, so they have no warning. After a violation, each function here looks
+for signs of another meaning.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import pairwise
-from typing import NamedTuple
 
 from harness.core.columns import having, of_form, samples, unwritten
 from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
-from harness.core.values import Value, show
-from harness.histories.guesses.function_names import usual_name, with_known_functions
-from harness.histories.guesses.other_fields import own_reads, with_key
-from harness.histories.guesses.statuses import is_error
+from harness.core.steps import as_steps, steps_of
+from harness.core.transactions import APPEND, READ
+from harness.core.values import show
+from harness.histories.guesses.function_names import known_functions, usual_name
+from harness.histories.guesses.other_fields import with_key
+from harness.histories.guesses.outcomes import unanswered
+from harness.histories.guesses.statuses import is_error, is_phrase
 from harness.histories.guesses.versions import outcome_of_conditional
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
 from harness.histories.syntax.csv_history import column_names, is_joined, uncut
-from harness.histories.syntax.edn import Text
+from harness.histories.syntax.edn import sets_in
 
+_WITH_FIELDS = ("edn", "porcupine-kv", "json", "csv")
 _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|ex|px"
 """Matches the name of a field that says when a value expires."""
 _EXPIRES = re.compile(rf'(?:"(?:{_EXPIRY})"\s*:|:(?:{_EXPIRY})\s)\s*"?[0.]*[1-9]', re.IGNORECASE)
 """Matches such a field with a positive number or a date, in JSON or EDN."""
 
 
-class Doubt(NamedTuple):
-    """An assumption about a file that may be wrong.
-
-    Attributes:
-        assumption: the end of the sentence "There is a violation only if".
-        advice: what the user can do, as a sentence.
-        otherwise: the history if the assumption is wrong. None if it is unknown.
-        unlikely: whether the other reading counts only if it passes.
-        model: the model for the other reading, if it needs another one.
-    """
-
-    assumption: str
-    advice: str
-    otherwise: History | None
-    unlikely: bool = False
-    model: str | None = None
-
-
-def _is_failed_maybe(it: Operation) -> bool:
-    return it.outcome is Outcome.FAIL and outcome_of_conditional(it.error) is Outcome.INFO
+def usual_meanings(reading: Reading) -> Iterator[Assumption]:
+    """The assumptions for the format of a file."""
+    for id, other_reading, formats in (
+        ("fail-is-definite", _failed_maybe, (*_WITH_FIELDS, "jepsen-log")),
+        ("sets-are-ordered", _unordered_reads, ("edn", "jepsen-log")),
+        ("no-expiry", partial(_expiry, table=reading.format == "csv"), _WITH_FIELDS),
+        ("no-queue", _queue, _WITH_FIELDS),
+        ("one-lock", _named_locks, _WITH_FIELDS),
+        ("results-are-data", _errors_as_results, ("json", "csv")),
+        ("no-repeated-lines", _repeated_lines, ("json", "csv")),
+        ("one-whole-table", _parts_of_tables, ("csv",)),
+        ("amounts", _increments_of_one, ("json", "csv")),
+    ):
+        if reading.format in formats:
+            yield Assumption(id, "", other_reading, depends_only_on_forms=True)
 
 
-def doubts(  # noqa: C901
-    text: Text, format: str, history: History, read: Callable[[Text], History]
-) -> Iterator[Doubt]:
-    """The doubts about ``history``, which ``read`` has made of the text."""
-    table = format.startswith("csv")
+def _failed_maybe(file: Doubted) -> Iterator[Doubt]:
+    def maybe(it: Operation) -> bool:
+        return it.outcome is Outcome.FAIL and outcome_of_conditional(it.error) is Outcome.INFO
 
-    def read_again(assumption: str, advice: str, content: str) -> Iterator[Doubt]:
-        with suppress(FormatError):  # Then this is no possible reading.
-            yield Doubt(assumption, advice, read(Text(content, text.path)))
+    if any(map(maybe, samples(operations := file.history.operations))):
+        other = file.having([unanswered(it) if maybe(it) else it for it in operations])
+        words = "the writes that failed with ErrMaybe had no effect"
+        yield Doubt(words, "Record them as info.", other)
 
-    if any(map(_is_failed_maybe, samples(history.operations))):
-        unknown = tuple(
-            replace(it, outcome=Outcome.INFO, end=None) if _is_failed_maybe(it) else it
-            for it in history.operations
-        )
-        yield Doubt(
-            "the writes that failed with ErrMaybe had no effect",
-            "Record them as info.",
-            replace(history, operations=unknown),
-        )
-    if history.untied is not None:
-        tied = "events with equal times happened in the order of their lines"
-        yield Doubt(tied, "If they did, remove the times.", history.untied)
-    if format.startswith("jepsen-log"):
+
+def _unordered_reads(file: Doubted) -> Iterator[Doubt]:
+    """A set has no order, but the syntax gives it one. A violation may come from that order."""
+    operations = file.history.operations
+    if not any(f == APPEND for it in samples(operations) for f, _, _ in steps_of(it.call)):
         return
-    if may_expire(column_names(text) if table else (), text.content):
-        yield _expiry(with_known_functions(history))
-    if _is_emptied(history.operations):
-        advice = "If they are, pass --model fifo-queue. Otherwise, name them write and read."
-        queue = "put and get are not the functions of a queue"
-        yield Doubt(queue, advice, history, unlikely=True, model="fifo-queue")
-    if named := _with_names_of_locks(history.operations):
-        other = replace(history, operations=named)
-        advice = "If they do, record them as the `key`."
-        yield Doubt("the values do not name different locks", advice, other, unlikely=True)
-    if format.startswith(("json", "csv")) and (errors := _errors_as_results(history)):
-        others = having(history.operations, "index", [it.index for it in errors], not_=True)
-        yield Doubt(
-            f"the result {show(errors[0].result):.40} is no error",
-            "If it is one, record the read as failed.",
-            replace(history, operations=others),
-        )
-    if history.timed and (table or format.startswith("json")):
-        lines = [line for line in text.content.split("\n") if line.strip()]
-        if len(once := dict.fromkeys(lines)) < len(lines):
-            advice = "Remove lines that were recorded twice, or give each line a number."
-            content = "\n".join([*once, ""])
-            yield from read_again("equal lines are separate operations", advice, content)
-    if table and not history.timed and is_joined(text):
+    sets = {it for it in sets_in(file.text) if isinstance(it, tuple) and len(it) > 1}
+
+    def without_sets(it: Operation) -> Operation:
+        steps = as_steps(it.result)
+        kept = tuple(step for step in steps if step[0] != READ or step[2] not in sets)
+        return it if kept == steps else replace(it, call=replace(it.call, value=kept), result=kept)
+
+    if sets and (others := [*map(without_sets, operations)]) != [*operations]:
+        advice = "A set has no order. Record each read as a vector, in the order of the list."
+        yield Doubt("the sets that reads returned are sorted lists", advice, file.having(others))
+
+
+def _errors_as_results(file: Doubted) -> Iterator[Doubt]:
+    """Successful reads may have failed if their results look like errors and were never written."""
+    operations = file.history.operations
+    texts = of_form(operations, lambda it: isinstance(it.result, str))
+    if not texts or "append" in file.history.called():
+        return
+    strange = unwritten(texts, operations)
+    if errors := [it for it in strange if is_error(it.result) or is_phrase(it.result)]:
+        other = file.having(having(operations, "index", [it.index for it in errors], not_=True))
+        advice = "If it is one, record the read as failed."
+        yield Doubt(f"the result {show(errors[0].result):.40} is no error", advice, other)
+
+
+def _repeated_lines(file: Doubted) -> Iterator[Doubt]:
+    lines = [line for line in file.text.content.split("\n") if line.strip()]
+    if file.history.timed and len(once := dict.fromkeys(lines)) < len(lines):
+        advice = "Remove lines that were recorded twice, or give each line a number."
+        with suppress(FormatError):  # Then this is no possible reading.
+            other = file.read("\n".join([*once, ""]))
+            yield Doubt("equal lines are separate operations", advice, other)
+
+
+def _parts_of_tables(file: Doubted) -> Iterator[Doubt]:
+    if not file.history.timed and is_joined(file.text):
         joined = "the joined tables continue each other"
         yield Doubt(joined, "If they do, remove the repeated names of the columns.", None)
-    for content in uncut(text) if table else ():
-        yield from read_again("the last row is complete", "If it is, add a line end.", content)
-    for name, values in history.unread.items():
-        for meaning, operations in _meanings(history.operations, values):
-            advice = f"If it is, name it `{meaning}`. Otherwise, remove it."
-            other = replace(history, operations=operations)
-            yield Doubt(f"the field {name} is not the {meaning}", advice, other, unlikely=True)
-    if format.startswith(("json", "csv")) and (ones := _with_amounts_of_one(history.operations)):
+    for content in uncut(file.text):
+        with suppress(FormatError):
+            yield Doubt("the last row is complete", "If it is, add a line end.", file.read(content))
+
+
+def _increments_of_one(file: Doubted) -> Iterator[Doubt]:
+    """The values of increments may be their results, if they differ and most follow another one."""
+    operations = file.history.operations
+    increments = of_form(operations, lambda it: usual_name(it.call.f) == "increment")
+    numbers = [(it.call.key, it.call.value) for it in increments if isinstance(it.call.value, int)]
+    known = {*numbers}
+    following = sum((key, number - 1) in known for key, number in numbers)
+    if len(known) == len(numbers) < 2 * following:
+        ones = {it.index: replace(it, call=replace(it.call, value=1)) for it in increments}
+        other = file.having([ones.get(it.index, it) for it in operations])
         advice = "If it is, name the function `add`. Otherwise, name the field `result`."
-        other = replace(history, operations=ones)
         yield Doubt("the value of an increment is its amount", advice, other, unlikely=True)
+
+
+def _queue(file: Doubted) -> Iterator[Doubt]:
+    """It may be a queue if gets returned each of several values once, and then nothing."""
+    done = of_form(file.history.operations, lambda it: it.outcome is Outcome.OK)
+    found = of_form(done, lambda it: it.call.f == "get" and it.result is not None)
+    if not found or len(found) != len(of_form(done, lambda it: it.call.f == "put")):
+        return
+    put = Counter((it.call.key, it.call.value) for it in done if it.call.f == "put")
+    gets = [it for it in done if it.call.f == "get"]
+    taken = Counter((it.call.key, it.result) for it in found)
+    # If each get follows its put, this is a register that has lost its last value.
+    calls = pairwise(it.call for it in done)
+    waited = any(one.f == two.f == "put" and one.key == two.key for one, two in calls)
+    if waited and put == taken and gets[-1].result is None:
+        advice = "If they are, pass --model fifo-queue. Otherwise, name them write and read."
+        queue = "put and get are not the functions of a queue"
+        yield Doubt(queue, advice, file.history, unlikely=True, model="fifo-queue")
+
+
+def _named_locks(file: Doubted) -> Iterator[Doubt]:
+    """The values of acquires and releases may name the locks, unless they may name the clients."""
+    operations = file.history.operations
+    locking = (usual_name(it.call.f) in ("acquire", "release") for it in samples(operations))
+    if not all(locking) or any(it.call.key is not None for it in samples(operations)):
+        return
+    named = of_form(operations, lambda it: isinstance(it.call.value, str))
+    pairs = {(it.process, it.call.value) for it in named}
+    if len(pairs) not in (len({it for it, _ in pairs}), len({it for _, it in pairs})):
+        other = file.having(with_key(operations, {it.index: it.call.value for it in operations}))
+        advice = "If they do, record them as the `key`."
+        yield Doubt("the values do not name different locks", advice, other, unlikely=True)
 
 
 def may_expire(names: Iterable[str], content: str) -> bool:
@@ -125,95 +166,18 @@ def may_expire(names: Iterable[str], content: str) -> bool:
     return named or (likely and bool(_EXPIRES.search(content)))
 
 
-def _errors_as_results(history: History) -> list[Operation]:
-    """The successful reads whose results look like errors, and were never written."""
-    texts = of_form(history.operations, lambda it: isinstance(it.result, str))
-    if not texts or "append" in history.called():
-        return []
-    return [it for it in unwritten(texts, history.operations) if is_error(it.result)]
-
-
-def _meanings(
-    operations: Sequence[Operation], values: Mapping[int, Value]
-) -> Iterator[tuple[str, list[Operation]]]:
-    """What an unknown field with these values may be, each with the resulting operations."""
-    if len(values) == len(operations) and all(it.call.key is None for it in operations):
-        keyed = with_key(operations, values)
-        if len({*values.values()}) > 1 and own_reads(keyed) == 1:
-            yield "key", keyed
-    reads = {it.index for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
-    if reads & values.keys() and all(it.result is None for it in operations if it.index in reads):
-        yield (
-            "result",
-            [
-                replace(it, result=values.get(it.index)) if it.index in reads else it
-                for it in operations
-            ],
-        )
-    if (
-        reads
-        and values.keys().isdisjoint(reads)
-        and all(it.call.value is None for it in operations)
-    ):
-        yield (
-            "value",
-            [replace(it, call=replace(it.call, value=values.get(it.index))) for it in operations],
-        )
-
-
-def _with_amounts_of_one(operations: Sequence[Operation]) -> list[Operation]:
-    """The operations if the values of increments are their results. Empty if they cannot be.
-
-    Results of one counter are different, and most of them follow another one.
-    """
-    calls = [it.call for it in of_form(operations, lambda it: usual_name(it.call.f) == "increment")]
-    numbers = [(it.key, it.value) for it in calls if isinstance(it.value, int)]
-    known = {*numbers}
-    following = sum((key, number - 1) in known for key, number in numbers)
-    if len(known) < len(numbers) or 2 * following <= len(numbers):
-        return []
-    return [
-        replace(it, call=replace(it.call, value=1)) if usual_name(it.call.f) == "increment" else it
-        for it in operations
-    ]
-
-
-def _is_emptied(operations: Sequence[Operation]) -> bool:
-    """Whether several values were put, and gets returned each of them once and then nothing."""
-    done = of_form(operations, lambda it: it.outcome is Outcome.OK)
-    found = of_form(done, lambda it: it.call.f == "get" and it.result is not None)
-    if not found or len(found) != len(of_form(done, lambda it: it.call.f == "put")):
-        return False
-    put = Counter((it.call.key, it.call.value) for it in done if it.call.f == "put")
-    gets = [it for it in done if it.call.f == "get"]
-    taken = Counter((it.call.key, it.result) for it in found)
-    # If each get follows its put, this is a register that has lost its last value.
-    waited = any(
-        one.call.f == two.call.f == "put" and one.call.key == two.call.key
-        for one, two in pairwise(done)
-    )
-    return waited and put == taken and gets[-1].result is None
-
-
-def _with_names_of_locks(operations: Sequence[Operation]) -> list[Operation]:
-    """The operations if their values name the locks. Empty if the values may name the clients."""
-    locking = (usual_name(it.call.f) in ("acquire", "release") for it in samples(operations))
-    if not all(locking) or any(it.call.key is not None for it in samples(operations)):
-        return []
-    named = of_form(operations, lambda it: isinstance(it.call.value, str))
-    pairs = {(it.process, it.call.value) for it in named}
-    if len(pairs) in (len({it for it, _ in pairs}), len({it for _, it in pairs})):
-        return []
-    return with_key(operations, {it.index: it.call.value for it in operations})
-
-
-def _expiry(history: History) -> Doubt:
-    """The doubt about a history whose keys or locks have a time to live."""
-    if "acquire" in history.called():
+def _expiry(file: Doubted, *, table: bool) -> Iterator[Doubt]:
+    """Keys or locks with a time to live may have expired."""
+    if not may_expire(column_names(file.text) if table else (), file.text.content):
+        return
+    renamed = Reading("", history=file.history)
+    renamed.assumptions += known_functions(renamed)
+    if "acquire" in renamed.history.called():
         advice = "If none did, remove the time to live. For fencing tokens, pass --model lease."
-        return Doubt("no lock expired", advice, history, model="lease")
-    advice = "Remove the field with the time to live, and record each expiry as a delete."
-    return Doubt("no key expired", advice, _with_expiry(history))
+        yield Doubt("no lock expired", advice, renamed.history, model="lease")
+    else:
+        advice = "Remove the field with the time to live, and record each expiry as a delete."
+        yield Doubt("no key expired", advice, _with_expiry(renamed.history))
 
 
 def _with_expiry(history: History) -> History:

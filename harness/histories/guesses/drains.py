@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import count
+from operator import attrgetter
 
+from harness.core.columns import by_key
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.entry import Entry
+from harness.histories.reading import Assumption, Reading
 
 
-def without_itemised_drains(events: Sequence[Entry]) -> list[Entry]:
+def itemised_drains(reading: Reading) -> None:
     """Removes the drains whose dequeues are also recorded as separate events.
 
     A drain is an operation that empties a queue. Some clients record a dequeue for each element
@@ -22,11 +25,13 @@ def without_itemised_drains(events: Sequence[Entry]) -> list[Entry]:
     - Each element has a call of ``drain`` and a completion of ``dequeue``. Such a call becomes a
       call of ``dequeue``.
     """
+    if not any(it.f == "drain" for it in reading.events):
+        return
     kept: list[Entry | None] = []
     open_drains: dict[int | str, tuple[int, Entry]] = {}
     """Process → the position in ``kept`` and the call of its drain that has not ended yet."""
     itemised: set[int | str] = set()
-    for event in events:
+    for event in reading.events:
         place, drain = open_drains.pop(event.process, (0, None))
         if event.f == "dequeue" and drain is not None:
             itemised.add(event.process)
@@ -39,19 +44,7 @@ def without_itemised_drains(events: Sequence[Entry]) -> list[Entry]:
             itemised.discard(event.process)
             continue
         kept.append(event)
-    return [event for event in kept if event is not None]
-
-
-def any_took_several(operations: Sequence[Operation]) -> bool:
-    """Whether an operation took several elements out of a queue at once.
-
-    This is so if there are operations named ``drain``. It is also so if dequeues returned lists
-    although no list was enqueued.
-    """
-    return any(item.call.f == "drain" for item in operations) or (
-        any(item.call.f == "dequeue" and isinstance(item.result, tuple) for item in operations)
-        and not _holds_lists(operations)
-    )
+    reading.events = [event for event in kept if event is not None]
 
 
 def _holds_lists(operations: Sequence[Operation]) -> bool:
@@ -62,9 +55,10 @@ def _holds_lists(operations: Sequence[Operation]) -> bool:
     return any(it.call.f == "enqueue" and isinstance(it.call.value, tuple) for it in operations)
 
 
-def as_dequeues(operations: Sequence[Operation]) -> list[Operation]:
+def single_dequeues(reading: Reading) -> Iterator[Assumption]:
     """Splits each operation that took several elements into one dequeue for each element.
 
+    These are drains, and dequeues that returned lists although no list was enqueued.
     Each new dequeue happened at some instant within the original operation.
 
     A drain ends when it finds the queue empty. For the drain that ended last, this is recorded as
@@ -74,27 +68,26 @@ def as_dequeues(operations: Sequence[Operation]) -> list[Operation]:
     If the result of a drain has no list of elements, the drain may have removed any element, at any
     time after its call.
     """
-    queues: dict[Value, list[Operation]] = defaultdict(list)
-    for operation in operations:
-        queues[operation.call.key].append(operation)
+    operations = reading.history.operations
+    lists = any(it.call.f == "dequeue" and isinstance(it.result, tuple) for it in operations)
+    if "drain" not in reading.history.called() and (not lists or _holds_lists(operations)):
+        return
     numbers = count(max(operation.index for operation in operations) + 1)
     over = 1 + max(map(_end, operations))
-    found = [item for queue in queues.values() for item in _drained(queue, numbers, over)]
-    return sorted(found, key=lambda operation: (operation.start, operation.index))
+    found = [it for queue in by_key(operations).values() for it in _drained(queue, numbers, over)]
+    reading.change(operations=sorted(found, key=attrgetter("start", "index")))
+    words = "a drain counts as a dequeue of each element, and the last drain as empty"
+    yield Assumption("drains", words)
 
 
 def _drained(queue: Sequence[Operation], numbers: Iterator[int], over: int) -> list[Operation]:
-    """Does the work of :func:`as_dequeues` for one queue.
+    """Does the work of :func:`single_dequeues` for one queue.
 
     ``over`` is an instant after all operations of the history.
     """
-    taking = [
-        item
-        for item in queue
-        if item.call.f in ("drain", "dequeue") and item.outcome is not Outcome.FAIL
-    ]
-    unseen = [item for item in taking if not _has_elements(item)]
-    drains = [item for item in taking if item.call.f == "drain"]
+    possible = [it for it in queue if it.outcome is not Outcome.FAIL]
+    unseen = [*filter(_hides_elements, possible)]
+    drains = [it for it in possible if it.call.f == "drain"]
     several = ("drain",) if _holds_lists(queue) else ("drain", "dequeue")
     made = []
     for item in queue:
@@ -103,22 +96,20 @@ def _drained(queue: Sequence[Operation], numbers: Iterator[int], over: int) -> l
         elif item.call.f != "drain":
             made.append(item)
     out = [item for item in made if item.call.f == "dequeue" and item.result is not None]
-    if not all(map(_has_elements, drains)):
+    if any(map(_hides_elements, drains)):
         first = replace(min(unseen, key=lambda item: item.start), outcome=Outcome.OK, end=over)
         made += _unreported_dequeues(queue, {item.result for item in out}, first, numbers)
-    listed = [drain for drain in drains if _has_elements(drain)]
-    if listed:
-        last = max(listed, key=_end)
-        if all(_end(item) <= _end(last) for item in (*out, *unseen)):
-            made.append(_dequeue(last, next(numbers), None))
+    last = max((it for it in drains if not _hides_elements(it)), key=_end, default=None)
+    if last and max(map(_end, (last, *out, *unseen))) == _end(last):
+        made.append(_dequeue(last, next(numbers), None))
     return made
 
 
-def _has_elements(taking: Operation) -> bool:
-    """Whether the result of a dequeue or drain contains the elements that it removed."""
-    if taking.call.f == "drain":
-        return isinstance(taking.result, tuple)
-    return taking.outcome is Outcome.OK
+def _hides_elements(it: Operation) -> bool:
+    """Whether this is a dequeue or a drain whose result lacks the elements that it removed."""
+    if it.call.f == "drain":
+        return not isinstance(it.result, tuple)
+    return it.call.f == "dequeue" and it.outcome is not Outcome.OK
 
 
 def _unreported_dequeues(

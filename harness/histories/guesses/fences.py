@@ -7,12 +7,17 @@ the lock is free after as many releases as acquires.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from harness.core.operations import MISMATCH, Operation, Outcome
 from harness.core.values import Record, Value
+from harness.histories.guesses.outcomes import unanswered
+from harness.histories.reading import Assumption, Reading
 
+_FIELD = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
+"""Matches the name of a field with a fencing token."""
 _TOKENS = (":fence", "fence", ":token", "token")
 
 
@@ -33,66 +38,80 @@ class _Hold:
     released: bool = False
 
 
-def with_tokens(operations: Sequence[Operation]) -> tuple[list[Operation], list[str]]:
-    """Adds the token of the holder to each release. ``operations`` must be in order of call.
+def token_fields(reading: Reading) -> None:
+    """A field like ``token`` has the result of an acquire, or the argument of a release.
 
-    Only the first acquire and the last release of a holder remain. Also returns the warnings.
+    All other fields without a usual name are kept as unread.
     """
-    plain = [replace(it, result=_token(it.result)) for it in operations]
+    unread: dict[str, dict[int, Value]] = {}
+    for call, end in reading.pairs:
+        for name, value in call.others + end.others:
+            if call.f in ("acquire", "lock") and _FIELD.fullmatch(name):
+                end.value = value if end.type == "ok" else None
+            elif call.f in ("release", "unlock") and _FIELD.fullmatch(name):
+                call.value = value
+            else:
+                unread.setdefault(name, {})[call.index or 0] = value
+    reading.change(unread=unread)
+
+
+def locks(reading: Reading) -> Iterator[Assumption]:
+    """Finds the tokens in a history that has only acquires and releases."""
+    if all(it.call.f in ("acquire", "release") for it in reading.history.operations):
+        yield from tokens(reading)
+
+
+def tokens(reading: Reading) -> Iterator[Assumption]:
+    """Decides whether the results of acquires are fencing tokens."""
+    plain = [replace(it, result=_token(it.result)) for it in reading.history.operations]
+    reading.change(operations=plain)
     acquires = [it for it in plain if it.call.f == "acquire" and it.outcome is Outcome.OK]
-    tokens = {it.result for it in acquires} - {None}
-    if not tokens:
-        numbers = all(type(it.call.value) is int for it in acquires)
-        words = "the arguments of acquires are not judged. Record a fencing token as the result"
-        return plain, [words] if acquires and numbers else []
+    results = {it.result for it in acquires} - {None}
+    if not results:
+        if {type(it.call.value) for it in acquires} == {int}:
+            words = "the arguments of acquires are not judged. Record a fencing token as the result"
+            yield Assumption("no-tokens", words)
+        return
     if all(it.result == it.call.value for it in acquires):
         words = "acquires return their arguments, which are not taken as fencing tokens"
-        return [replace(it, result=None) for it in plain], [words]
-    if tokens == {0} and len(acquires) > 1:
+    elif results == {0} and len(acquires) > 1:
         words = "all fences are 0, so the lock has no fencing tokens"
-        return [replace(it, result=None) for it in plain], [words]
-    given = {_token(it.call.value) for it in plain if it.call.f == "release"}
-    if given <= tokens and len({(it.process, it.result) for it in acquires}) == len(acquires):
-        return plain, []
+    else:
+        given = {_token(it.call.value) for it in plain if it.call.f == "release"}
+        if given - results or len({(it.process, it.result) for it in acquires}) < len(acquires):
+            yield from _holders(reading)
+        return
+    reading.change(operations=[replace(it, result=None) for it in plain])
+    yield Assumption("no-tokens", words)
+
+
+def _holders(reading: Reading) -> Iterator[Assumption]:
+    """Adds the holder's token to each release. Its first acquire and its last release remain."""
     kept: list[Operation] = []
     holds: dict[tuple[int, Value], _Hold] = {}
-    granted: dict[Value, Operation] = {}
-    for it in plain:
-        if (
-            it.call.f == "acquire"
-            and it.outcome is Outcome.OK
-            and type(it.result) is int
-            and it.result
-        ):
-            before = granted.get(it.call.key, it)
-            if (
-                isinstance(before.result, int)
-                and before.result > it.result
-                and (before.end or 0) < it.start
-            ):
+    granted: dict[Value, tuple[int, int]] = {}
+    """Key → its last token, and when it was granted."""
+    for it in reading.history.operations:
+        acquires = it.call.f == "acquire"
+        if acquires and it.outcome is Outcome.OK and type(it.result) is int and it.result:
+            token, end = granted.get(it.call.key, (it.result, 0))
+            if token > it.result and end < it.start:
                 # The lock had a later holder, so this is no second acquire of the same one.
                 holds.pop((it.process, it.call.key), None)
-            granted[it.call.key] = it
-        changed = (_acquire if it.call.f == "acquire" else _release)(it, holds)
-        if changed is not None:
+            granted[it.call.key] = it.result, it.end or 0
+        if changed := (_acquire if acquires else _release)(it, holds):
             kept.append(changed)
-    warnings = ["releases are taken as those of the caller's last token"]
-    if len(kept) < len(plain):
-        warnings.append(
-            "the lock is taken as reentrant: only the first acquire and the last release of a "
-            "holder count"
-        )
-    return kept, warnings
+    yield Assumption("last-token", "releases are taken as those of the caller's last token")
+    if len(kept) < len(reading.history):
+        words = "only the first acquire and the last release of a holder count"
+        yield Assumption("reentrant", f"the lock is taken as reentrant: {words}")
+    reading.change(operations=kept)
 
 
 def _token(value: Value) -> Value:
     if not isinstance(value, Record):
         return value
     return next((item for name, item in value.items if name in _TOKENS), None)
-
-
-def _unanswered(operation: Operation) -> Operation:
-    return replace(operation, outcome=Outcome.INFO, end=None, result=None)
 
 
 def _refused(operation: Operation) -> Operation:
@@ -112,7 +131,7 @@ def _acquire(operation: Operation, holds: dict[tuple[int, Value], _Hold]) -> Ope
             holds[place] = _Hold(None, unsure=True)
         else:
             hold.unsure, hold.released = True, False
-        return _unanswered(operation)
+        return unanswered(operation)
     if hold is not None and hold.token == operation.result:
         hold.depth += 1
         return None
@@ -136,7 +155,7 @@ def _release(operation: Operation, holds: dict[tuple[int, Value], _Hold]) -> Ope
         return None
     if hold.unsure or operation.outcome is Outcome.INFO:
         hold.released = True
-        return _unanswered(operation)
+        return unanswered(operation)
     if hold.depth:
         return None
     del holds[place]

@@ -7,15 +7,17 @@ Maelstrom adds to a set with ``broadcast``.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence, Set
+from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import lru_cache
 
 from harness.core.columns import Columns, of_form, samples
-from harness.core.operations import MISMATCH, History, Operation, Outcome
+from harness.core.operations import MISMATCH, PLAIN_READS, History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.assemble import WITHOUT_RESULT, says_mismatch, was_refused
-from harness.histories.guesses.fences import with_tokens
+from harness.histories.guesses.fences import tokens
+from harness.histories.guesses.outcomes import WITHOUT_RESULT, is_refusal
+from harness.histories.guesses.versions import is_pair
+from harness.histories.reading import Assumption, Reading
 
 _SYNONYMS = (
     ("write", "put", "set"),
@@ -50,27 +52,22 @@ def usual_name(f: str) -> str:
     return _USUAL.get(_plain(f), f)
 
 
-def with_known_functions(history: History, known: Set[str] | None = None) -> History:
-    """Renames functions that no model has, if their meaning is clear.
-
-    ``known`` are the functions of the model that the history is to be compared with. None means
-    that the model is not known yet.
-    """
+def known_functions(reading: Reading) -> Iterator[Assumption]:
+    """Renames functions that the model does not have, if their meaning is clear."""
+    history, known = reading.history, reading.functions
     names = {f: name for f in history.called() if (name := _name(f, history, known)) != f}
     if not names:
-        return history
+        return
     words = ", ".join(
         f"{old} counts as {new}{' of the negative number' if _subtracts(old) else ''}"
         for old, new in names.items()
     )
-    operations = _all_renamed(history.operations, names)
-    warnings = [*history.warnings, words]
+    reading.change(operations=_all_renamed(history.operations, names))
+    yield Assumption("synonyms", words)
     if "create" in names:
-        warnings.append("it is not judged whether a key existed before its create")
+        yield Assumption("create", "it is not judged whether a key existed before its create")
     if "acquire" in names.values():
-        operations, assumed = with_tokens(operations)
-        warnings += assumed
-    return replace(history, operations=operations, warnings=tuple(warnings))
+        yield from tokens(reading)
 
 
 def _all_renamed(operations: Sequence[Operation], names: dict[str, str]) -> Sequence[Operation]:
@@ -91,24 +88,28 @@ def _all_renamed(operations: Sequence[Operation], names: dict[str, str]) -> Sequ
 
 def _name(f: str, history: History, known: Set[str] | None) -> str:
     """The name that a model has for a function. The same name if there is no other."""
-    plain = _plain(f)
-    usual = "write" if _replaces(f, history) else _USUAL.get(plain)
+    values = (it.call.value for it in samples(history.operations) if it.call.f == f)
     if _subtracts(f) and (known is None or ("add" in known and f not in known)):
-        return "add" if _takes_numbers(f, history) else f
-    if plain == "setnx" and (known is None or "cas" in known):
+        return "add" if {*map(type, values)} <= {int, type(None)} else f
+    if _plain(f) == "setnx" and (known is None or "cas" in known):
         return "cas"
-    if known == _OF_QUEUES and usual in ("write", "read"):
-        return "enqueue" if usual == "write" else "dequeue"
+    usual = "write" if _replaces(f, history) else _USUAL.get(_plain(f))
     if usual is None or f in (_KNOWN if known is None else known):
         return f
-    if usual == "cas" and not _takes_pairs(f, history):
+    if usual == "cas" and not all(map(is_pair, values)):
         return f
-    if usual == "write" and known == _OF_SETS:
-        return "add"
     if known is None:
-        return f if plain == "set" and not _sets_what_reads_return(history) else usual
-    groups = (names for names in _SYNONYMS if usual in names)
-    return next((name for names in groups for name in names if name in known), f)
+        return f if _plain(f) == "set" and not _sets_what_reads_return(history) else usual
+    return _in_model(usual, known) or f
+
+
+def _in_model(usual: str, known: Set[str]) -> str | None:
+    """The function of a model that stands for one with this usual name."""
+    if known == _OF_QUEUES and usual in ("write", "read"):
+        return "enqueue" if usual == "write" else "dequeue"
+    if known == _OF_SETS and usual == "write":
+        return "add"
+    return next((name for name, it in _USUAL.items() if it == usual and name in known), None)
 
 
 def _plain(f: str) -> str:
@@ -132,19 +133,7 @@ def _replaces(f: str, history: History) -> bool:
     if _plain(f) == "update" and any(_USUAL.get(_plain(name)) == "delete" for name in functions):
         return False  # An update of a deleted object may succeed without an effect, as in SQL.
     values = {item.call.value for item in calls} - {None}
-    return any(it.call.f in ("read", "get") and it.result in values for it in history.operations)
-
-
-def _takes_numbers(f: str, history: History) -> bool:
-    """Whether all arguments of a function are whole numbers or missing."""
-    values = (item.call.value for item in samples(history.operations) if item.call.f == f)
-    return all(value is None or type(value) is int for value in values)
-
-
-def _takes_pairs(f: str, history: History) -> bool:
-    """Whether all arguments of a function are pairs, such as ``[old new]``."""
-    values = (item.call.value for item in samples(history.operations) if item.call.f == f)
-    return all(isinstance(value, tuple) and len(value) == 2 for value in values)
+    return any(it.call.f in PLAIN_READS and it.result in values for it in history.operations)
 
 
 def _sets_what_reads_return(history: History) -> bool:
@@ -153,7 +142,7 @@ def _sets_what_reads_return(history: History) -> bool:
     It may also be another function, such as adding an element to a set, or setting a bit.
     """
     operations = samples(history.operations)
-    reads = [item.result for item in operations if item.call.f in ("read", "get")]
+    reads = [item.result for item in operations if item.call.f in PLAIN_READS]
     values = (item.call.value for item in operations if item.call.f == "set")
     counts = any(usual_name(f) == "increment" or _subtracts(f) for f in history.called())
     return (counts or bool(reads)) and (any(map(_is_list, values)) or not any(map(_is_list, reads)))
@@ -173,10 +162,8 @@ def _renamed(operation: Operation, f: str, *, signed: bool) -> Operation:
     elif _plain(operation.call.f) == "setnx":
         call = replace(call, value=(None, call.value))
     result, error = operation.result, operation.error
-    if outcome is Outcome.OK and was_refused(f, result):
+    if is_refusal(f, outcome.value, result, error):
         outcome, error = Outcome.FAIL, MISMATCH
-    elif outcome is Outcome.FAIL and f == "cas" and says_mismatch(error):
-        error = MISMATCH
     if f in WITHOUT_RESULT or result is True:
         result = None
     return replace(operation, call=call, outcome=outcome, result=result, error=error)

@@ -8,14 +8,21 @@ it uses, but its calls show it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import TypeGuard
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import chain
+from typing import TypeAlias, TypeGuard
 
+from harness.core.operations import PLAIN_READS
+from harness.core.transactions import INIT, TXN
 from harness.core.values import Record, Value
+from harness.histories.assemble import EventError
 from harness.histories.entry import Entry
-from harness.histories.guesses.transaction_steps import is_transaction, plain_step
-from harness.histories.guesses.versions import value_place, versions_in_map
+from harness.histories.field_names import version_fields
+from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT
+from harness.histories.guesses.versions import is_pair, value_place
+from harness.histories.reading import Assumption, Reading
+from harness.histories.syntax.transaction_steps import is_transaction, plain_step
 
 _TAKING = frozenset({"write", "put", "set", "add", "append", "insert", "enqueue", "cas"})
 """Functions that need an argument.
@@ -24,159 +31,134 @@ The value of a call of another function, such as ``read``, may have only a key: 
 """
 _KEYLESS = {(f, "whole") for f in _TAKING}
 _VALUE = (":value", "value")
+_of_keys = partial(Assumption, "keyed", depends_only_on_forms=True)
+
+_Pairs: TypeAlias = Sequence[tuple[Entry, Entry]]
+_Arguments: TypeAlias = Sequence[tuple[str, Value]]
+_Shapes: TypeAlias = set[tuple[str, str]]
+"""Functions, each with the :func:`_shape` of one of its arguments."""
 
 
-@dataclass(frozen=True, slots=True)
-class Nesting:
-    """What the value field of the events in a history contains.
-
-    The first three forms can be combined, as in ``[key [version {:value 3}]]``.
-
-    Attributes:
-        keyed: there is a key before the value: ``[key value]``.
-        versioned: there is a version before the value: ``[version value]``.
-        wrapped: a result is a map that contains the value under ``:value``.
-        transactions: values are lists of micro-operations, ``[:r key nil]`` or ``[:w key value]``.
-        answered: reads return pairs of a value and a version, although calls have only the value.
-            This is the place of the value: 0 or 1. Otherwise None.
-    """
-
-    keyed: bool = False
-    versioned: bool = False
-    wrapped: bool = False
-    transactions: bool = False
-    answered: int | None = None
-
-    def argument(self, f: str, value: Value, answer: Value) -> tuple[Value, Value]:
-        """The key and the argument of a call.
-
-        If the call has no value, the key is taken from ``answer``, the value of its completion.
-        """
-        key: Value = None
-        if self.keyed:
-            if _has_key(value, f):
-                key, value = value[0], _behind_key(value)
-            elif value is None:
-                key = answer[0] if _is_pair(answer) else None
-            elif f not in _TAKING:
-                key, value = value, None
-        if self.wrapped and f == "cas" and isinstance(value, tuple):
-            return key, tuple(map(_unwrapped, value))  # The client compares what it has read.
-        return key, self._inner(value)
-
-    def result(self, key: Value, value: Value) -> Value:
-        """The result of a call on ``key``.
-
-        ``value`` is the value of the completion, which may contain the key.
-        """
-        value = self._without_key(key, value)
-        if self.answered is not None and _is_pair(value):
-            return value[self.answered]
-        return self._inner(value)
-
-    def versions(self, key: Value, value: Value, *, called: bool = False) -> tuple[Value, Value]:
-        """The version beside a value, and the version that a call requires.
-
-        ``value`` is the value of a call on ``key`` if ``called``, otherwise that of its completion.
-        """
-        if not self.versioned and not self.wrapped and self.answered is None:
-            return None, None
-        value = self._without_key(key, value)
-        if self.answered is not None:
-            return (None if called or not _is_pair(value) else value[1 - self.answered]), None
-        if self.versioned and _is_pair(value):
-            return value[0], None
-        return versions_in_map(value) if isinstance(value, Record) else (None, None)
-
-    def _without_key(self, key: Value, value: Value) -> Value:
-        return value[1] if self.keyed and _is_pair(value) and value[0] == key else value
-
-    def _inner(self, value: Value) -> Value:
-        if self.transactions and isinstance(value, tuple):
-            return tuple(plain_step(step) for step in value)
-        if self.versioned and _is_pair(value):
-            value = value[1]
-        if self.wrapped and isinstance(value, Record):
-            return _unwrapped(value)
-        return value
-
-
-def find_nesting(
-    calls: Sequence[Entry],
-    answers: Sequence[Value],
-    reads: Sequence[Value] = (),
-    keyed: bool | None = None,
-    *,
-    filled: bool = False,
-) -> tuple[Nesting, list[str]]:
-    """Finds out what the value field of the events contains, and warns about assumptions.
-
-    Args:
-        calls: the calls.
-        answers: the values of successful completions.
-        reads: those of reads.
-        keyed: whether values are ``[key value]``. False means plain values of any kind. None means
-            that this is decided by looking at the calls.
-        filled: whether the calls of reads contain the results, because the client filled them in
-            later.
-    """
-    if keyed is False:
-        return Nesting(), []
-    warnings: list[str] = []
-    arguments = [(call.f, call.value) for call in calls]
-    shapes = {(f, _shape(f, value)) for f, value in arguments}
-    if keyed is None:
-        keyed = all(call.key is None for call in calls) and _are_keyed(shapes, warnings, filled)
+def nested_values(reading: Reading) -> Iterator[Assumption]:
+    """Takes the values apart, from the outside to the inside: ``[key [version {:value 3}]]``."""
+    pairs, keyed = reading.pairs, reading.keyed
+    # Two balances look like a value with its version.
+    bank = any(call.f == "transfer" and isinstance(call.value, Record) for call, _ in pairs)
+    if keyed is False or (keyed is None and bank):
+        return
+    typical, shapes = pairs, _shapes(pairs)
+    if keyed is None and _are_keyed(pairs, shapes):
+        keyed = True
+        if (asking := _asking(shapes)) - {"whole"} and "key" not in asking:
+            words = "values are taken as [key value], because reads have pairs"
+            yield _of_keys(f"{words} (if not: --format …:plain)")
     if keyed:
-        keyless = {f for f, shape in shapes if shape == "nothing" or (f, shape) in _KEYLESS}
-        if keyless:
-            warnings.append(
-                f"values are [key value], but some of {', '.join(sorted(keyless))} have no key: "
-                "these are judged as one more object"
-            )
-        arguments = [(f, _behind_key(value)) for f, value in arguments if _has_key(value, f)]
-        answers = [value[1] if _is_pair(value) else value for value in answers]
-        reads = [value[1] if _is_pair(value) else value for value in reads]
-        shapes = {(f, _shape(f, value)) for f, value in arguments}
+        if keyless := {f for f, shape in shapes if shape == "nothing" or (f, shape) in _KEYLESS}:
+            words = f"values are [key value], but some of {', '.join(sorted(keyless))} have no key"
+            yield _of_keys(f"{words}: these are judged as one more object")
+        typical = [it for it in pairs if _has_key(it[0].value, it[0].f)]
+        _take_keys(pairs)
+        shapes = _shapes(typical)
+    yield from _inner_values(pairs, [(call.f, call.value) for call, _ in typical], shapes)
+
+
+def _take_keys(pairs: _Pairs) -> None:
+    """Splits ``[key value]``. If a call has no value, its completion may have the key."""
+    for call, end in pairs:
+        key, value = None, call.value
+        if _has_key(value, call.f):
+            key, call.value = value[0], value[1] if len(value) == 2 else value[1:]
+        elif value is None:
+            key = end.value[0] if is_pair(end.value) else None
+        elif call.f not in _TAKING:
+            key, call.value = value, None
+        if is_pair(end.value) and end.value[0] == key:
+            end.value = end.value[1]
+        call.key = key if call.key is None else call.key
+
+
+def _inner_values(pairs: _Pairs, arguments: _Arguments, shapes: _Shapes) -> Iterator[Assumption]:
+    """Takes apart what is behind the keys: steps, a pair with a version, or a map."""
     held = {shape for f, shape in shapes if f != "cas"} - {"nothing"}
-    asked = {shape for f, shape in shapes if f not in _TAKING} - {"nothing"}
+    if "steps" in held:
+        _take_steps(pairs)
+        return
+    asked = _asking(shapes) - {"nothing"}
     versioned = held == {"version"} or (held == {"version", "pair"} and asked == {"version"})
-    answered = None if versioned else value_place(arguments, reads)
-    if versioned or answered is not None:
-        order = "value version" if answered == 0 else "version value"
-        warnings.append(f"values are taken as [{order}]")
-    wrapped = any(_unwrapped(value) != value for value in answers) and all(
-        not isinstance(value, Record)
-        or len(value.items) == 1
-        or versions_in_map(value) != (None, None)
-        for _, value in arguments
-    )
+    answers = [end for _, end in pairs if end.type == "ok"]
+    reads = [it.value for it in answers if it.f in PLAIN_READS]
+    wrapped = _are_wrapped(arguments, answers)
+    if (place := 1 if versioned else value_place(arguments, reads)) is not None:
+        _take_versions(chain(*pairs) if versioned else (end for _, end in pairs), place)
+        order = "version value" if place else "value version"
+        yield Assumption("versioned", f"values are taken as [{order}]")
     if wrapped:
-        warnings.append("answers are maps: only their :value and version are judged")
-    return Nesting(keyed, versioned, wrapped, "steps" in held, answered), warnings
+        _unwrap(pairs)
+        yield Assumption("wrapped", "answers are maps: only their :value and version are judged")
 
 
-def _are_keyed(shapes: set[tuple[str, str]], warnings: list[str], filled: bool) -> bool:
+def _take_steps(pairs: _Pairs) -> None:
+    for event in chain(*pairs):
+        # A completion keeps its function, because the answer to a write is no result.
+        if event.type == "invoke" and event.f != INIT:
+            event.f = TXN
+        if isinstance(event.value, tuple):
+            event.value = tuple(map(plain_step, event.value))
+
+
+def _take_versions(events: Iterable[Entry], place: int) -> None:
+    """Splits pairs of a value and a version. ``place`` is that of the value."""
+    for it in events:
+        if is_pair(it.value):
+            it.version = it.value[1 - place] if it.version is None else it.version
+            it.value = it.value[place]
+
+
+def _are_wrapped(arguments: _Arguments, answers: Sequence[Entry]) -> bool:
+    """Whether answers are maps with a ``:value``, and no call writes a whole document."""
+    maps = (dict(value.items) for _, value in arguments if isinstance(value, Record))
+    wrapped = any(_unwrapped(it.value) is not it.value for it in answers)
+    return wrapped and all(len(it) == 1 or version_fields(it) != (None, None) for it in maps)
+
+
+def _unwrap(pairs: _Pairs) -> None:
+    for call, end in pairs:
+        if call.f == "cas" and isinstance(call.value, tuple):
+            call.value = tuple(map(_unwrapped, call.value))  # The client compares what it has read.
+        for it in (call, end):
+            if isinstance(it.value, Record):
+                version, condition = version_fields(dict(it.value.items))
+                it.version = version if it.version is None else it.version
+                it.value = _unwrapped(it.value)
+                if it is call and end.condition is None:
+                    end.condition = condition
+
+
+def _are_keyed(pairs: _Pairs, shapes: _Shapes) -> bool:
     """Whether values are ``[key value]``.
 
     Calls of functions without an argument show this. Their value is ``[key nil]`` if values have
     keys, otherwise it is nil.
     """
-    asking = {shape for f, shape in shapes if f not in _TAKING}
-    giving = {shape for f, shape in shapes if f in _TAKING}
+    if any(call.key is not None for call, _ in pairs):
+        return False
+    asking, giving = _asking(shapes), {shape for f, shape in shapes if f in _TAKING}
     if "key" in asking:
         return True
-    if filled and "whole" in asking:
-        return False  # a set of pairs, say
     if asking & {"nothing", "steps", "version"} or not giving <= {"key", "pair"}:
         return False
-    if asking == {"whole"}:
-        return bool(giving)
-    if asking:
-        warnings.append(
-            "values are taken as [key value], because reads have pairs (if not: --format …:plain)"
-        )
-    return bool(asking) or ("cas", "pair") in shapes
+    reads = ((call, end) for call, end in pairs if call.f in WITHOUT_ARGUMENT and end.type == "ok")
+    if "whole" in asking and {call.value == end.value for call, end in reads} == {True}:
+        return False  # The client has filled in the results, such as sets of pairs.
+    return bool(giving) if asking == {"whole"} else bool(asking) or ("cas", "pair") in shapes
+
+
+def _shapes(pairs: _Pairs) -> _Shapes:
+    return {(call.f, _shape(call.f, call.value)) for call, _ in pairs}
+
+
+def _asking(shapes: _Shapes) -> set[str]:
+    return {shape for f, shape in shapes if f not in _TAKING}
 
 
 def _shape(f: str, value: Value) -> str:
@@ -191,13 +173,13 @@ def _shape(f: str, value: Value) -> str:
     if is_transaction(value):
         return "steps"
     match value:
-        case (None, inner) if f != "cas" or _is_pair(inner):
+        case (None, inner) if f != "cas" or is_pair(inner):
             return "version"
         case (_, None | (None, _)) if f != "cas":
             return "key"
         case (_, _, _) if f == "cas":
             return "pair"
-        case (_, inner) if f != "cas" or _is_pair(inner):
+        case (_, inner) if f != "cas" or is_pair(inner):
             return "pair"
         case _:
             return "whole"
@@ -210,15 +192,7 @@ def _has_key(value: Value, f: str) -> TypeGuard[tuple[Value, ...]]:
     """
     if f == "cas" and isinstance(value, tuple) and len(value) == 3:
         return True
-    return _is_pair(value) and (f != "cas" or _is_pair(value[1]))
-
-
-def _behind_key(value: tuple[Value, ...]) -> Value:
-    return value[1] if len(value) == 2 else value[1:]
-
-
-def _is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
-    return isinstance(value, tuple) and len(value) == 2
+    return is_pair(value) and (f != "cas" or is_pair(value[1]))
 
 
 def _unwrapped(value: Value) -> Value:
@@ -227,23 +201,17 @@ def _unwrapped(value: Value) -> Value:
     return next((item for name, item in value.items if name in _VALUE), value)
 
 
-def first_unsupported(events: Sequence[Entry]) -> tuple[Entry, str] | None:
-    """The first event that no model can judge, and a description of it for the error message.
-
-    None if there is no such event.
-    """
-    calls = [event for event in events if event.type == "invoke"]
-    functions = {call.f for call in calls}
-    if "transfer" not in functions and all(_whole_map(call.value) is None for call in calls):
-        answers = [event for event in events if event.type == "ok" and event.f in ("read", "get")]
-        maps = [(event, held) for event in answers if (held := _whole_map(event.value)) is not None]
-        # If all reads return the same map, it may be the initial value of one object.
-        if maps and (len(functions) > 1 or len({held for _, held in maps}) > 1):
-            return maps[0][0], (
-                "reads of several objects at once. If the map is the "
-                "answer for one key, record only its value"
-            )
-    return None
+def refuse_whole_maps(reading: Reading) -> None:
+    """Raises EventError if reads return maps of several objects, which no call has written."""
+    reads = (it for it in reading.events if it.type == "ok" and it.f in PLAIN_READS)
+    maps = [it for it in reads if _whole_map(it.value)]
+    calls = [call for call, _ in reading.pairs]
+    if not maps or any(it.f == "transfer" or _whole_map(it.value) for it in calls):
+        return
+    # If all reads return the same map, it may be the initial value of one object.
+    if len({it.f for it in calls}) > 1 or len({_whole_map(it.value) for it in maps}) > 1:
+        advice = "If the map is the answer for one key, record only its value"
+        raise EventError(maps[0], f"no model judges reads of several objects at once. {advice}")
 
 
 def _whole_map(value: Value) -> Record | None:
@@ -251,5 +219,5 @@ def _whole_map(value: Value) -> Record | None:
 
     The result is None for a map with the field ``:value``, because it describes a single object.
     """
-    held = value[1] if _is_pair(value) else value
+    held = value[1] if is_pair(value) else value
     return held if isinstance(held, Record) and _unwrapped(held) is held else None

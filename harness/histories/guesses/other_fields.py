@@ -6,14 +6,15 @@ Such a field may have the key or the value. So it is never left out without a wa
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from harness.core.operations import READS, History, Operation, Outcome, written
 from harness.core.values import Value, show
+from harness.histories.field_names import plain_name
 from harness.histories.guesses.function_names import usual_name
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.field_names import plain_name
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
+from harness.histories.source import Text
 
 _SCOPES = "bucket table collection namespace field column queue topic"
 """Names of fields that are a part of the key."""
@@ -23,39 +24,62 @@ _SERVER = re.compile(r"^\w+://[^/]*|\?(?!.*\b(?:key|id|k)=).*")
 """Matches the parts of a URL that do not name an object."""
 
 
-def with_other_fields(text: Text, history: History) -> History:
-    """Uses the other fields that are keys, and warns of those that are left.
-
-    Raises:
-        FormatError: the writes have no value, so it is probably in one of the other fields.
-    """
-    if not history.unread:
-        return history
-    operations, left, warnings = history.operations, dict(history.unread), [*history.warnings]
+def keys_in_other_fields(reading: Reading) -> Iterator[Assumption]:
+    """Uses the other fields that are keys, and warns of those that are left."""
+    operations, left = reading.history.operations, dict(reading.history.unread)
     keyless = all(it.call.key is None for it in operations)
-    for name, values in history.unread.items():
+    for name, values in reading.history.unread.items():
         plain = plain_name(name).removesuffix("name") or "name"
-        scope = plain in _SCOPES.split() and len(values) == len(operations)
-        if not scope and not (keyless and plain in _KEYS.split()):
+        scope = plain in _SCOPES.split()
+        if len(values) != len(operations) or not (scope or (keyless and plain in _KEYS.split())):
             continue
         keyed = with_key(operations, values)
-        if scope or (len(values) == len(operations) and own_reads(keyed) >= 0.5):
+        if scope or _own_reads(keyed) >= 0.5:
             del left[name]
             if len({*values.values()}) > 1:
-                operations = keyed
-                warnings.append(
-                    f"the field {name} counts as {'' if keyless else 'a part of '}the key"
-                )
-    writes = [it for it in operations if usual_name(it.call.f) in ("write", "enqueue", "append")]
-    names = [name for name, values in left.items() if writes and writes[0].index in values]
-    if names and all(it.call.value is None for it in writes):
-        words = (
-            f"the writes have no value. If it is in {' or '.join(names)}, name this field `value`"
-        )
-        raise text.error(0, words)
+                operations, part = keyed, "" if keyless else "a part of "
+                yield Assumption("field-as-key", f"the field {name} counts as {part}the key")
+    reading.change(operations=operations, unread=left)
     if left:
-        warnings.append(f"these fields are not judged: {', '.join([*left][:10])}")
-    return replace(history, operations=operations, warnings=tuple(warnings), unread=left)
+        _check_values(reading.text, reading.history)
+        words = f"these fields are not judged: {', '.join([*left][:10])}"
+        yield Assumption("unread-fields", words, _if_they_matter)
+
+
+def _check_values(text: Text, history: History) -> None:
+    """Raises FormatError if the writes have no value. It is probably in one of the other fields."""
+    writing = ("write", "enqueue", "append")
+    writes = [it for it in history.operations if usual_name(it.call.f) in writing]
+    names = [name for name, it in history.unread.items() if writes and writes[0].index in it]
+    if names and all(it.call.value is None for it in writes):
+        advice = f"If it is in {' or '.join(names)}, name this field `value`"
+        raise text.error(0, f"the writes have no value. {advice}")
+
+
+def _if_they_matter(file: Doubted) -> Iterator[Doubt]:
+    for name, values in file.history.unread.items():
+        for meaning, operations in _meanings(file.history.operations, values):
+            advice = f"If it is, name it `{meaning}`. Otherwise, remove it."
+            other = file.having(operations)
+            yield Doubt(f"the field {name} is not the {meaning}", advice, other, unlikely=True)
+
+
+def _meanings(
+    operations: Sequence[Operation], values: Mapping[int, Value]
+) -> Iterator[tuple[str, list[Operation]]]:
+    """What an unknown field with these values may be, each with the resulting operations."""
+    if len(values) == len(operations) and all(it.call.key is None for it in operations):
+        keyed = with_key(operations, values)
+        if len({*values.values()}) > 1 and _own_reads(keyed) == 1:
+            yield "key", keyed
+    reads = {it.index: it for it in operations if usual_name(it.call.f) in ("read", "dequeue")}
+    in_reads, get = reads.keys() & values.keys(), values.get
+    if in_reads and all(it.result is None for it in reads.values()):
+        reads = {index: replace(it, result=get(index)) for index, it in reads.items()}
+        yield "result", [reads.get(it.index, it) for it in operations]
+    if reads and not in_reads and all(it.call.value is None for it in operations):
+        valued = [replace(it, call=replace(it.call, value=get(it.index))) for it in operations]
+        yield "value", valued
 
 
 def with_key(operations: Sequence[Operation], parts: Mapping[int, Value]) -> list[Operation]:
@@ -69,7 +93,7 @@ def with_key(operations: Sequence[Operation], parts: Mapping[int, Value]) -> lis
     return [replace(it, call=replace(it.call, key=key(it))) for it in operations]
 
 
-def own_reads(operations: Sequence[Operation]) -> float:
+def _own_reads(operations: Sequence[Operation]) -> float:
     """The share of the reads of written values that return a value of their own key.
 
     It is 0 unless half of the keys have calls of several functions. Then the keys are probably the
@@ -81,9 +105,8 @@ def own_reads(operations: Sequence[Operation]) -> float:
     if 2 * sum(len(it) > 1 for it in functions.values()) < len(functions):
         return 0
     own = {(it.call.key, written(it)) for it in operations}
-    values = {written(it) for it in operations if usual_name(it.call.f) in ("write", "cas")} - {
-        None
-    }
+    values = {written(it) for it in operations if usual_name(it.call.f) in ("write", "cas")}
+    values.discard(None)
     reads = [
         (it.call.key, it.result) in own
         for it in operations

@@ -11,14 +11,16 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 from typing import Any
 
 from harness.core.columns import distinct, of_form, samples, unwritten
-from harness.core.operations import History, Operation, Outcome, written
+from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
-from harness.histories.guesses.statuses import Status, status_of
+from harness.histories.guesses.statuses import Status, is_word, status_of
+from harness.histories.reading import Assumption, Reading
 
-_READS = frozenset({"read", "get", "dequeue"})
+_READS = PLAIN_READS | {"dequeue"}
 
 
 def _only_cell(rows: Any) -> Any:
@@ -35,38 +37,39 @@ _DECODERS: Mapping[str, Callable[[Any], Any]] = {
 }
 
 
-def with_plain_results(history: History) -> History:
+def plain_results(reading: Reading) -> Iterator[Assumption]:
     """Replaces words for nil, and decodes results if all of them are encoded."""
+    if not reading.hand_made:
+        return
+    history = reading.history
     reads = of_form(history.operations, lambda it: it.call.f in _READS and it.outcome is Outcome.OK)
     changes = of_form(history.operations, lambda it: it.call.f not in _READS)
     collects = any(it.call.f in ("add", "append") for it in samples(changes))
     found = of_form(reads, lambda it: it.result not in (None, ""))
     if not any(_may_be_spelled(it.result, collects=collects) for it in samples(found)):
-        return history  # This only saves time.
+        return  # This only saves time.
     others = unwritten(found, changes)
     results = {it.result for it in distinct(others, "result")}
-    plain: dict[Value, Value] = {}
-    for result in results:
-        if isinstance(result, str) and any(map(str.isalpha, result)):
-            if status_of(result) in (None, Status.MISSING):
-                plain[result] = None
-        elif result is False or (result == () and not collects):
-            plain[result] = None
-    warnings = sorted(f"the result {show(it):.40} counts as nil" for it in plain)[:3]
+    plain: dict[Value, Value] = {it: None for it in results if _is_nil(it, collects=collects)}
+    for shown in sorted(map(show, plain))[:3]:
+        yield Assumption("word-as-nil", f"the result {shown:.40} counts as nil")
     if len(others) == len(found):
-        given = {written(it) for it in changes} - {None}
-        for name, decoded in _decodings(results - plain.keys(), given):
+        given = {*map(written, changes)} - {None}
+        for name, decoded in islice(_decodings(results - plain.keys(), given), 1):
             plain |= decoded
-            warnings.append(f"results are taken as {name}")
-            break
-    if not warnings:
-        return history
+            yield Assumption("encoded", f"results are taken as {name}")
 
     def changed(it: Operation) -> Operation:
-        return replace(it, result=plain[it.result]) if it.result in plain else it
+        spelled = it.call.f in _READS and it.result in plain
+        return replace(it, result=plain[it.result]) if spelled else it
 
-    operations = [changed(it) if it.call.f in _READS else it for it in history.operations]
-    return replace(history, operations=operations, warnings=(*history.warnings, *warnings))
+    if plain:
+        reading.change(operations=[*map(changed, history.operations)])
+
+
+def _is_nil(result: Value, *, collects: bool) -> bool:
+    missing = is_word(result) and status_of(result) in (None, Status.MISSING)
+    return missing or result is False or (result == () and not collects)
 
 
 def _may_be_spelled(result: Value, *, collects: bool) -> bool:

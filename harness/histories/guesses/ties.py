@@ -1,4 +1,4 @@
-"""Keeps the order of a client's operations if a coarse clock gives them equal times.
+"""The order of events to which a coarse clock gives equal times.
 
 If one operation ends at the instant at which another one begins, they count as concurrent. But a
 client that writes and then reads in the same millisecond must see its write.
@@ -6,11 +6,47 @@ client that writes and then reads in the same millisecond must see its write.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import pairwise
+from operator import eq, gt
 
 from harness.core.operations import Operation
 from harness.core.values import Value
+from harness.histories.assemble import assemble
+from harness.histories.guesses.records import OVERLAP
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
+
+
+def _concurrent(file: Doubted) -> Iterator[Doubt]:
+    if file.history.untied is not None:
+        tied = "events with equal times happened in the order of their lines"
+        yield Doubt(tied, "If they did, remove the times.", file.history.untied)
+
+
+TIED = Assumption(
+    "tied", "events with equal times are taken in the order of their lines", _concurrent
+)
+
+
+def order_of_lines(reading: Reading) -> Iterator[Assumption]:
+    """Moves events with equal times apart, if the lines are in order of time."""
+    times = [it.time for it in reading.events]
+    if reading.records or not any(map(eq, times, times[1:])) or any(map(gt, times, times[1:])):
+        return
+    if not reading.numbered:
+        # The files of several clients may have been joined and sorted by time.
+        operations = assemble(reading.pairs, reading.processes)
+        reading.change(untied=replace(reading.history, operations=operations))
+    for before, event in pairwise(reading.events):
+        event.time = max(event.time, before.time + 1)
+    yield TIED
+
+
+def order_of_clients(reading: Reading) -> None:
+    """Keeps the order of each client's records, unless a process may be several clients."""
+    if reading.records and "" not in reading.processes and not reading.assumes(OVERLAP):
+        reading.change(operations=with_order_of_clients(reading.history.operations))
 
 
 def with_order_of_clients(operations: Sequence[Operation]) -> Sequence[Operation]:

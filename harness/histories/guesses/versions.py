@@ -10,31 +10,25 @@ not, the versions are left out with a warning.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import lru_cache
-from itertools import pairwise
-from typing import Any, TypeAlias, TypeGuard
+from typing import TypeAlias, TypeGuard
 
-from harness.core.operations import MISMATCH, Call, Operation, Outcome, Versions, written
-from harness.core.record import record
-from harness.core.values import Record, Value
-from harness.histories.entry import Entry
+from harness.core.operations import (
+    MISMATCH,
+    PLAIN_READS,
+    Call,
+    Operation,
+    Outcome,
+    Versions,
+    written,
+)
+from harness.core.values import Value
+from harness.histories.guesses.outcomes import WITHOUT_ARGUMENT
+from harness.histories.reading import Assumption, Reading
 
-_VERSIONS = (
-    *("modrevision", "modifyindex", "mzxid", "version", "revision", "etag", "resourceversion"),
-    *("position", "ver", "rev"),
-)
-"""Names of fields with a version, without capitals and punctuation. The first one is used."""
-_CONDITIONS = (
-    *("expectedversion", "expectedrevision", "expectedetag", "ifmatch", "ifversion", "oldversion"),
-    *("prevversion", "prevrevision", "previndex", "ifmodrevision"),
-)
-"""Names of fields with the version that a call requires."""
-_ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
-"""Names of fields with ``*`` or true if the object must not exist, which is version 0."""
 Version: TypeAlias = int | str
-_READS = frozenset({"read", "get"})
+_Writers: TypeAlias = dict[tuple[Value, Value], list[int]]
 _WRITES = frozenset({"write", "put", "set", "cas"})
 _COUNTERS = 10_000_000
 """Numbers from here on may be hashes or contain a time. So only their equality has a meaning."""
@@ -42,62 +36,32 @@ _MAYBE = re.compile(r":?(?:err)?[-_ ]?maybe", re.IGNORECASE)
 _REFUSED = re.compile(r":?(?:err)?[-_ ]?(?:wrong[-_ ]|bad[-_ ])?version(?:[-_ ]?mismatch)?", re.I)
 
 
-@record
-class Noted:
-    """The versions in the call and in the answer of one operation, as they are in the file.
-
-    ``condition`` is a version that is certainly a condition, because its field is called so.
-    """
-
-    call: Value = None
-    answer: Value = None
-    condition: Value = None
-
-    @property
-    def conditional(self) -> bool:
-        """Whether the call has a version, which is probably a condition."""
-        return self.call is not None or self.condition is not None
+_Noted: TypeAlias = dict[int, tuple[Value, Value, Value]]
+"""Index → the versions of an operation in the file: in the call, in the answer, and a condition."""
 
 
-@lru_cache(maxsize=1000)
-def version_names(names: tuple[object, ...]) -> tuple[str | None, ...]:
-    """The names of the first fields in :data:`_VERSIONS`, :data:`_CONDITIONS` and :data:`_ABSENT`.
-
-    None if there is none.
-    """
-    plain = {re.sub(r"[\W_]", "", name).lower(): name for name in names if isinstance(name, str)}
-    groups = (_VERSIONS, _CONDITIONS, _ABSENT)
-    return tuple(next((plain[name] for name in it if name in plain), None) for it in groups)
-
-
-def version_fields(event: Mapping[Any, Any]) -> tuple[Any, Any]:
-    """The version in the fields of an event or of a map, and the version that it requires."""
-    version, condition, absent = names = version_names(tuple(event))
-    if names == (None, None, None):  # This condition only saves time.
-        return None, None
-    required = None if condition is None else event[condition]
-    if absent is not None and event[absent] in ("*", True):
-        required = 0
-    return None if version is None else event[version], required
-
-
-def versions_in_map(value: Record) -> tuple[Value, Value]:
-    """The same for a map within a value, such as ``{:value 3 :version 7}``."""
-    return version_fields(dict(value.items))
-
-
-def with_indexes_as_versions(entries: Sequence[Entry]) -> Sequence[Entry]:
+def indexes_as_versions(reading: Reading) -> None:
     """Treats the field ``index`` as a version if it does not number the events.
 
     Numbers of events are in all events. Calls of reads have no version.
     """
-    reads = (it for it in entries if it.type == "invoke" and it.f in _READS)
-    first = next(reads, None)
-    if first is None or first.index is not None or any(it.index is not None for it in reads):
-        return entries
-    if all(it.index is None for it in entries):
-        return entries
-    return [it if it.index is None else replace(it, version=it.index, index=None) for it in entries]
+    if {it.index for it in reading.events if it.type == "invoke" and it.f in PLAIN_READS} == {None}:
+        for it in reading.events:
+            if it.index is not None:
+                it.version, it.index = it.index, None
+
+
+def conditional_writes(reading: Reading) -> None:
+    """Finds the outcomes of writes with a version, which is probably a condition."""
+    for call, end in reading.pairs:
+        call.condition = end.condition if call.condition is None else call.condition
+        if (call.version is None and call.condition is None) or call.f in WITHOUT_ARGUMENT:
+            continue
+        if end.type == "ok":
+            answer = None if end.value == call.value else end.value
+            end.type = outcome_of_conditional(end.error or answer).value
+        if end.error == MISMATCH:
+            end.error = "version mismatch"  # This says nothing about the value.
 
 
 def outcome_of_conditional(answer: Value) -> Outcome:
@@ -119,30 +83,31 @@ def value_place(arguments: Sequence[tuple[str, Value]], reads: Sequence[Value]) 
     places can be the value, it is the one with more written values, or the one that goes back more
     often.
     """
-    pairs = [it for it in reads if it is not None]
+    results = [it for it in reads if it is not None]
+    pairs = [*filter(is_pair, results)]
+    if not pairs or len(pairs) < len(results):
+        return None
     given: set[Value] = {None}
     for f, value in arguments:
-        if f not in _READS | _WRITES or (f != "cas" and isinstance(value, tuple)):
+        if f not in PLAIN_READS | _WRITES or (f != "cas" and isinstance(value, tuple)):
             return None
         given |= {*value} if isinstance(value, tuple) else {value}
-    if not pairs or not all(_is_pair(it) for it in pairs):
-        return None
-    if all(_is_pair(it) and it[0] != it[1] and given.issuperset(it) for it in pairs):
+    if all(it[0] != it[1] and given.issuperset(it) for it in pairs):
         return None  # These may be lists of written values.
     scores: list[tuple[int, int, int]] = []
     for place in (0, 1):
-        values, versions = ([it[at] for it in pairs if _is_pair(it)] for at in (place, 1 - place))
-        known = sum(it in given for it in values)
-        if known and all(_plain(it) is not None for it in versions):
-            back = sum(_goes_back(one, two) for one, two in pairwise(versions))
+        versions = [it[1 - place] for it in pairs]
+        known = sum(it[place] in given for it in pairs)
+        if known and None not in map(_plain, versions):
+            back = sum(map(_goes_back, versions, versions[1:]))
             scores.append((known, -back, place))
     return max(scores)[-1] if scores else None
 
 
 def may_have_versions(operations: Sequence[Operation]) -> bool:
     """Whether :func:`value_place` has to look at all values of a history with such operations."""
-    return all(it.call.f in _READS | _WRITES for it in operations) and any(
-        it.call.f in _READS and _is_pair(it.result) for it in operations
+    return all(it.call.f in PLAIN_READS | _WRITES for it in operations) and any(
+        it.call.f in PLAIN_READS and is_pair(it.result) for it in operations
     )
 
 
@@ -150,23 +115,21 @@ def _goes_back(one: Value, two: Value) -> bool:
     return isinstance(one, int) and isinstance(two, int) and one > two
 
 
-def cas_as_writes(operations: list[Operation], noted: dict[int, Noted]) -> list[Operation]:
+def _cas_as_writes(operations: Sequence[Operation], noted: _Noted) -> list[Operation]:
     """Replaces each compare-and-set that compares only versions by a conditional write.
 
     Its argument is the new value, or ``[version new]``. Changes ``noted`` for the latter.
     """
     swaps = [it for it in operations if it.call.f == "cas"]
-    if not swaps or not noted:
-        return operations
     values = {_value(it) for it in operations}
-    versions = {it.answer for it in noted.values()}
-    expected = {pair[0] for pair in (it.call.value for it in swaps) if _is_pair(pair)}
+    versions = {answer for _, answer, _ in noted.values()}
+    expected = {pair[0] for pair in (it.call.value for it in swaps) if is_pair(pair)}
     by_version = bool(expected & versions) and not expected & values
     changed = []
     for it in operations:
         value = it.call.value
-        if it.call.f == "cas" and _is_pair(value) and by_version:
-            noted[it.index] = replace(noted.get(it.index, Noted()), condition=value[0])
+        if it.call.f == "cas" and is_pair(value) and by_version:
+            noted[it.index] = *noted.get(it.index, (None, None))[:2], value[0]
             value = value[1]
         if it.call.f == "cas" and not isinstance(value, tuple):
             it = replace(it, call=Call("write", it.call.key, value))
@@ -174,65 +137,63 @@ def cas_as_writes(operations: list[Operation], noted: dict[int, Noted]) -> list[
     return changed
 
 
-def _is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
+def is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
+    """Whether a value is a list of two items."""
     return isinstance(value, tuple) and len(value) == 2
 
 
-def interpret_versions(
-    operations: Sequence[Operation], noted: Mapping[int, Noted]
-) -> tuple[dict[int, Versions], list[str]]:
-    """The versions whose meaning is clear, by the index of the operation, and warnings.
+def not_judged(reason: str, which: str = "versions are") -> Assumption:
+    """The assumption that some versions prove nothing."""
+    return Assumption("versions", f"{which} not judged, because {reason}")
 
-    ``noted`` has the versions in the file, also by index.
-    """
+
+def clear_versions(reading: Reading) -> Iterator[Assumption]:
+    """Adds the versions whose meaning is clear to the history."""
+    noted = {
+        call.index or 0: (call.version, end.version if end.type == "ok" else None, call.condition)
+        for call, end in reading.pairs
+        if call.version is not None or end.version is not None or call.condition is not None
+    }
+    if noted:
+        reading.change(operations=_cas_as_writes(reading.history.operations, noted))
+        yield from _interpret(reading, noted)
+
+
+def _interpret(reading: Reading, noted: _Noted) -> Iterator[Assumption]:
     calls, answers, conditions = _plain_versions(noted)
-    known = [it for it in operations if it.index in noted]
-    reads = [it.index for it in known if it.call.f in _READS]
-    if not (calls or answers or conditions):
-        return {}, []
-    if any(it in calls for it in reads) and len({*calls.values(), *answers.values()}) == 1:
-        return {}, ["versions are not judged, because all events have the same one"]
-    zero_is_default = any(calls.get(it) == 0 != answers.get(it) for it in reads)
+    known = [it for it in reading.history.operations if it.index in noted]
+    reads = {it.index for it in known if it.call.f in PLAIN_READS} & calls.keys()
+    if reads and len({*calls.values(), *answers.values()}) == 1:
+        yield not_judged("all events have the same one")
+        return
+    zero_is_default = any(calls[it] == 0 != answers.get(it) for it in reads)
     for index in reads:
-        calls.pop(index, None)
-    for index, version in calls.items():
-        if answers.get(index) == version:
-            del answers[index]  # The answer repeats the call.
-    warnings: list[str] = []
-    values = {_value(it) for it in known if it.index in answers} - {None}
+        del calls[index]
+    for index, _ in calls.items() & answers.items():
+        del answers[index]  # The answer repeats the call.
     signs = _signs_of_conditions(known, calls, answers)
-    if len(values) > 1 and len({*answers.values()}) == 1:
-        answers = {}
-        warnings.append("versions in answers are not judged, because all of them are the same")
-    elif (confirmed := _confirmed(operations, answers)) != answers:
-        answers = confirmed
-        which = "answers to writes" if answers else "answers"
-        warnings.append(f"versions in {which} are not judged, because reads do not confirm them")
-    if 2 * sum(signs) <= len(signs) and signs:
-        return {}, ["versions are not judged, because the clients seem to choose them"]
-    if calls and not signs:
-        calls = {}
-        warnings.append("versions in calls are not judged, because they may not be conditions")
-    conditions = calls | conditions
-    refused = (it.index for it in known if it.outcome is Outcome.FAIL and _is_refusal(it.error))
-    zero_is_condition = any(conditions.get(it) == 0 for it in refused)
-    if not zero_is_condition and (zero_is_default or _succeeds_with_zero(known, conditions)):
+    if signs and 2 * sum(signs) <= len(signs):
+        yield not_judged("the clients seem to choose them")
+        return
+    answers, assumed = _clear_answers(reading.history.operations, answers)
+    yield from assumed
+    if signs:
+        conditions = calls | conditions
+    elif calls:
+        yield not_judged("they may not be conditions", "versions in calls are")
+    if _zero_is_no_condition(known, conditions, is_default=zero_is_default):
         conditions = {index: version for index, version in conditions.items() if version != 0}
-        warnings.append("version 0 in calls is not judged, because it may mean no condition")
+        yield not_judged("it may mean no condition", "version 0 in calls is")
     indexes = sorted(conditions.keys() | answers.keys())
-    return {it: Versions(conditions.get(it), answers.get(it)) for it in indexes}, warnings
+    reading.change(versions={it: Versions(conditions.get(it), answers.get(it)) for it in indexes})
 
 
-def _plain_versions(noted: Mapping[int, Noted]) -> tuple[dict[int, Version], ...]:
+def _plain_versions(noted: _Noted) -> tuple[dict[int, Version], ...]:
     """The versions in calls, in answers and in conditions, each by the index of the operation.
 
     They are whole numbers if all of them are counters. Otherwise they are texts.
     """
-    fields = (
-        {index: _plain(it.call) for index, it in noted.items()},
-        {index: _plain(it.answer) for index, it in noted.items()},
-        {index: _plain(it.condition) for index, it in noted.items()},
-    )
+    fields = ({index: _plain(it[at]) for index, it in noted.items()} for at in range(3))
     known = [{index: it for index, it in field.items() if it is not None} for field in fields]
     if all(isinstance(it, int) and it < _COUNTERS for field in known for it in field.values()):
         return tuple(known)
@@ -255,26 +216,44 @@ def _plain(version: Value) -> Version | None:
 
 
 def _value(operation: Operation) -> Value:
-    return operation.result if operation.call.f in _READS else written(operation)
+    return operation.result if operation.call.f in PLAIN_READS else written(operation)
 
 
-def _confirmed(operations: Sequence[Operation], answers: dict[int, Version]) -> dict[int, Version]:
-    """The versions in answers that belong to the values: all, only those of reads, or none.
+def _clear_answers(
+    operations: Sequence[Operation], answers: dict[int, Version]
+) -> tuple[dict[int, Version], list[Assumption]]:
+    """The versions in answers that belong to the values: all, only those of reads, or none."""
+    answered = [it for it in operations if it.index in answers]
+    if len({*map(_value, answered)} - {None}) > 1 and len({*answers.values()}) == 1:
+        return {}, [not_judged("all of them are the same", "versions in answers are")]
+    reads = [it for it in answered if it.call.f in PLAIN_READS]
+    share, confirmed = _confirmed(reads, _writers(operations), answers)
+    if share <= 0.5:
+        return {}, [not_judged("reads do not confirm them", "versions in answers are")]
+    # If a missing key has several versions, reads return that of the whole store.
+    missing = {(it.call.key, answers[it.index]) for it in reads if it.result is None}
+    # Two versions may agree by chance.
+    confirmed = confirmed and share >= 0.9 and len(missing) == len(dict(missing))
+    if confirmed or len(reads) in (0, len(answers)):
+        return answers, []
+    assumed = not_judged("reads do not confirm them", "versions in answers to writes are")
+    return {it.index: answers[it.index] for it in reads}, [assumed]
 
-    Those of writes count only if a read confirms one of them.
+
+def _confirmed(
+    reads: Sequence[Operation], writers: _Writers, answers: Mapping[int, Version]
+) -> tuple[float, bool]:
+    """The share of the reads with the right version, and whether one confirms that of a write.
 
     Each read of a value must return its version. This is the version in the answer to its write. If
     there is none, it is that of the first read.
     """
-    writers = _writers(operations)
     versions = {value: {answers.get(it) for it in wrote} for value, wrote in writers.items()}
     matches: list[bool] = []
     repeated = False
     confirmed = False  # whether a read returned the version in the answer to a write
     shown: set[tuple[Value, Value]] = set()
-    for it in operations:
-        if it.call.f not in _READS or it.index not in answers:
-            continue
+    for it in reads:
         value, version = (it.call.key, it.result), answers[it.index]
         number = len(writers.get(value, ()))
         known = versions.get(value, {None})
@@ -286,27 +265,14 @@ def _confirmed(operations: Sequence[Operation], answers: dict[int, Version]) -> 
         elif number == 1 or (number == 0 and it.result not in (None, "")):
             versions[value] = {version}
             shown.add(value)
-    if matches and 2 * sum(matches) <= len(matches):
-        return {}
-    # Two versions may agree by chance. If values return, a text may be a hash that returns as well.
-    texts = any(isinstance(it, str) for it in answers.values())
-    confirmed = confirmed and sum(matches) >= 0.9 * len(matches) and not (repeated and texts)
-    reads = {it.index for it in operations if it.call.f in _READS} & answers.keys()
-    # If a missing key has several versions, reads return that of the whole store.
-    missing = {
-        (it.call.key, answers[it.index])
-        for it in operations
-        if it.index in reads and it.result is None
-    }
-    confirmed = confirmed and len(missing) == len({key for key, _ in missing})
-    if confirmed or not reads:
-        return answers
-    return {index: answers[index] for index in reads}
+    # If values return, a text may be a hash that returns as well.
+    hashes = repeated and any(isinstance(it, str) for it in answers.values())
+    return sum(matches) / len(matches) if matches else 1, confirmed and not hashes
 
 
-def _writers(operations: Sequence[Operation]) -> dict[tuple[Value, Value], list[int]]:
+def _writers(operations: Sequence[Operation]) -> _Writers:
     """The writes that may have written each value of a key, by their indexes."""
-    writers: dict[tuple[Value, Value], list[int]] = {}
+    writers: _Writers = {}
     for it in operations:
         if it.call.f in _WRITES and it.outcome is not Outcome.FAIL:
             writers.setdefault((it.call.key, written(it)), []).append(it.index)
@@ -325,7 +291,7 @@ def _signs_of_conditions(
     signs: list[bool] = []
     values: dict[tuple[Value, Version], set[Value]] = {}
     for it in operations:
-        if it.call.f in _READS and it.index in answers:
+        if it.call.f in PLAIN_READS and it.index in answers:
             values.setdefault((it.call.key, answers[it.index]), set()).add(it.result)
             wrote = writers.get((it.call.key, it.result), [])
             if len(wrote) == 1 and wrote[0] in calls:
@@ -334,27 +300,25 @@ def _signs_of_conditions(
         if it.index in calls:
             had = values.get((it.call.key, calls[it.index]))
             replaced = had is not None and had != {written(it)}
-            refused = it.outcome is Outcome.FAIL and _is_refusal(it.error)
-            if it.call.f == "cas" or it.index in answers or refused or replaced:
+            if it.call.f == "cas" or it.index in answers or _was_refused(it) or replaced:
                 signs.append(True)
     return signs
 
 
-def _is_refusal(error: str | None) -> bool:
-    return error is not None and (error == MISMATCH or _REFUSED.fullmatch(error) is not None)
+def _was_refused(it: Operation) -> bool:
+    mismatch = it.error == MISMATCH or _REFUSED.fullmatch(it.error or "") is not None
+    return it.outcome is Outcome.FAIL and mismatch
 
 
-def _succeeds_with_zero(operations: Sequence[Operation], conditions: Mapping[int, Version]) -> bool:
-    """Whether writes with version 0 succeed again and again.
-
-    Then 0 probably means that there is no condition.
-    """
+def _zero_is_no_condition(
+    operations: Sequence[Operation], conditions: Mapping[int, Version], *, is_default: bool
+) -> bool:
+    """Whether version 0 is never refused, and is a default or succeeds again and again."""
+    zeros = [it for it in operations if conditions.get(it.index) == 0]
     ended: dict[Value, int] = {}
     again = 0
-    for it in operations:
-        if conditions.get(it.index) != 0:
-            continue
+    for it in zeros:
         if it.outcome is Outcome.OK and it.end is not None:
             again += ended.get(it.call.key, it.start) < it.start
             ended[it.call.key] = min(it.end, ended.get(it.call.key, it.end))
-    return again > 1
+    return (is_default or again > 1) and not any(map(_was_refused, zeros))

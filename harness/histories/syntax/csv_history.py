@@ -16,10 +16,10 @@ from itertools import takewhile
 from typing import Any
 
 from harness.core.depth import TOO_DEEP, not_too_deep
-from harness.core.operations import History
 from harness.core.values import freeze, thaw
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.field_names import event_fields, operation_fields
+from harness.histories.field_names import event_fields, operation_fields
+from harness.histories.reading import Reading
+from harness.histories.source import Text
 from harness.histories.syntax.json_history import read_objects
 
 _SEPARATORS = ",;\t|"
@@ -38,25 +38,24 @@ _HEX = re.compile(r"\d+e\d{3,}")
 _NOTHING = frozenset({"", "nil", "null", "None", "NULL", "NaN", "nan"})
 
 
-def read_csv(text: Text, keyed: bool | None = None) -> History:
+def read_csv(reading: Reading) -> None:
     """Reads a table of events or operations.
-
-    ``keyed`` says whether values are ``[key value]``. None means that this is decided by looking at
-    the events.
 
     Raises:
         FormatError: the table has no header with the necessary fields, or a row is damaged. The
             message has path, line and column.
     """
+    text = reading.text
     found = _header(text)
     if found is None:
         needed = "process, type and f, or f, start and end"
         raise text.error(0, f"expected a table whose first row names the columns {needed}")
     separator, place, names = found
-    warnings = [f"rows above the names of the columns were left out: {place}"] if place else []
+    if place:
+        reading.assume("title", f"rows above the names of the columns were left out: {place}")
     if text.content[-1] != "\n":
-        warnings.append("the last line has no line end: it may be cut off")
-    return read_objects(text, _objects(text, separator, place, names), warnings, keyed)
+        reading.assume("open-row", "the last line has no line end: it may be cut off")
+    read_objects(reading, _objects(text, separator, place, names))
 
 
 def is_table(text: Text) -> bool:

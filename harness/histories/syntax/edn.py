@@ -19,34 +19,19 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
 from decimal import Decimal
+from itertools import islice
 from operator import itemgetter
 from typing import Any, TypeAlias
 
 from harness.core.depth import MAX_DEPTH, TOO_DEEP
 from harness.core.errors import FormatError
 from harness.core.values import Record, Value, freeze, show, thaw
+from harness.histories.source import Text
 
 Form: TypeAlias = "Value | dict[Value, Value]"
 """A value, or the map of an event at the top level."""
-
-
-@dataclass(frozen=True, slots=True)
-class Text:
-    """A text with its path. It makes errors that name the line and the column."""
-
-    content: str
-    path: str
-
-    def error(self, at: int, words: str) -> FormatError:
-        """The exception for an error at an offset."""
-        column = at - (self.content.rfind("\n", 0, at) + 1) + 1
-        return FormatError(f"{self.path}:{self.line(at)}:{column}: {words}")
-
-    def line(self, at: int) -> int:
-        """The line of an offset. The first line is 1."""
-        return self.content.count("\n", 0, at) + 1
 
 
 _TOKEN = re.compile(
@@ -151,15 +136,15 @@ class Forms:
     not EDN.
     """
 
-    def __init__(self, text: Text) -> None:
+    def __init__(self, text: Text, start: int = 0) -> None:
         self.cut: int | None = None
         self._text = text
         self._at = self._next = 0
         """The offsets where the last form began and ended."""
         self._values = _Values(_MARKS)
-        whole = _WHOLE.match(text.content)
+        whole = _WHOLE.match(text.content, start)
         self._end = _CLOSES[whole[1]] if whole else None
-        self._next = whole.end() if whole else 0
+        self._next = whole.end() if whole else start
         self._tokens = _TOKEN.finditer(text.content, self._next)
 
     def __iter__(self) -> Iterator[tuple[int, Form]]:
@@ -272,6 +257,13 @@ def read_value(words: str) -> Value:
             return value
         case _:
             raise ValueError(f"expected one value, found {words[:40]!r}")
+
+
+def sets_in(text: Text) -> Iterator[Form]:
+    """The values that are written as sets. The text around them need not be EDN."""
+    for found in re.finditer(r"#\{", text.content):
+        with suppress(FormatError):
+            yield from (form for _, form in islice(Forms(text, found.start()), 1))
 
 
 def _meaning(token: str) -> Value:

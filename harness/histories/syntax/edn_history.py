@@ -3,35 +3,27 @@
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import TypeAlias
 
-from harness.core.operations import History
 from harness.core.values import Value, show
-from harness.histories.assemble import TYPES, assemble
-from harness.histories.entry import Entry
-from harness.histories.guesses.transaction_steps import Omissions
-from harness.histories.guesses.versions import version_fields
-from harness.histories.syntax.edn import Form, Forms, Text, record
-from harness.histories.syntax.field_names import event_fields
-from harness.histories.times import with_nanoseconds
+from harness.histories.entry import TYPES, Entry
+from harness.histories.field_names import event_fields, version_fields
+from harness.histories.reading import Reading
+from harness.histories.syntax.edn import Form, Forms, record
+from harness.histories.syntax.transaction_steps import Omissions
 
-_Event: TypeAlias = dict[Value, Value]
 _FIELDS = (":process", ":type", ":f", ":value", ":error")
 """The names of the fields in an event that is a vector, as in old histories of Knossos."""
 
 
-def read_edn(text: Text, *, porcupine: bool = False, keyed: bool | None = None) -> History:
-    """Reads a history in EDN. Its events are maps or vectors.
+def read_edn(reading: Reading) -> None:
+    """Reads events in EDN, which are maps or vectors.
 
-    The events may be in one vector or list, or follow each other without brackets around them. With
-    ``porcupine``, every event must have a key and one of Porcupine's functions. ``keyed`` says
-    whether values are ``[key value]``. None means that this is decided by looking at the events.
+    They may be in one vector or list, or follow each other without brackets around them.
 
     Raises:
-        FormatError: this is not a history, or it is damaged. The message has path, line and column.
+        FormatError: this is not a history, or it is damaged.
     """
-    entries: list[Entry] = []
-    odd_times: dict[int, Value] = {}
+    text, porcupine = reading.text, reading.format == "porcupine-kv"
     forms, omissions = Forms(text), Omissions()
     for at, form in forms:
         match form:
@@ -47,19 +39,9 @@ def read_edn(text: Text, *, porcupine: bool = False, keyed: bool | None = None) 
             raise text.error(at, _other_map(event) or str(error)) from None
         if porcupine and (entry.key is None or entry.f not in ("get", "put", "append")):
             raise text.error(at, "expected a get, put or append with its :key")
-        entries.append(entry)
-        if entry.time is None and (time := event.get(":time")) is not None:
-            odd_times[at] = time
-    warnings: list[str] = []
-    if odd_times:
-        # The times of Jepsen are whole numbers of nanoseconds. These are not.
-        times = [odd_times.get(entry.at, entry.time) for entry in entries]
-        entries, warnings = with_nanoseconds(text, entries, times)
+        reading.events.append(entry)
     if forms.cut is not None:
-        warnings.append(
-            f"the file is cut off in line {text.line(forms.cut)}: the events before it were read"
-        )
-    return assemble(text, entries, warnings, keyed)
+        reading.cut_off(forms.cut)
 
 
 def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
@@ -85,7 +67,7 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
         raise ValueError(f"expected :type with :invoke, :ok, :fail or :info, found {found}")
     if f is None:
         raise ValueError(f"expected :f with the name of a function, found {_brief(get(':f'))}")
-    index, time = get(":index"), get(":time")
+    index = get(":index")
     return Entry(
         at,
         process,
@@ -93,7 +75,7 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
         f,
         get(":value"),
         get(":key"),
-        time if type(time) is int else None,
+        get(":time"),
         index if type(index) is int else None,
         get(":error"),
         _name(get(":node")),

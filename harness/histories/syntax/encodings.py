@@ -6,6 +6,8 @@ import codecs
 import re
 import unicodedata
 
+from harness.histories.reading import Assumption
+
 _UTF_16 = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
 _SAMPLE = 1000
 _ESCAPED = re.compile(r"(?<!\\)(?:\\\\)*\\u(?!00[0-7]|[dD][89a-fA-F])([0-9a-fA-F]{4})")
@@ -38,27 +40,27 @@ def _utf_16_without_mark(sample: bytes) -> str | None:
     return "utf-16-be" if low and not any(low) and all(high) else None
 
 
-def with_composed_letters(raw: bytes) -> tuple[bytes, str | None]:
+def with_composed_letters(raw: bytes) -> tuple[bytes, list[Assumption]]:
     """Replaces letters with separate accents by single characters (Unicode's form NFC).
 
-    The same name can be written in both forms, and some systems and clients change the form. If the
-    text contains both forms of a word, the second item of the result is a warning. Otherwise the
-    text stays as it is.
+    The same name can be written in both forms, and some systems and clients change the form. The
+    text stays as it is unless it contains both forms of a word.
     """
     if raw.isascii() and ESCAPED_ACCENT not in raw:
-        return raw, None
+        return raw, []
     try:
         content = raw.decode()
     except UnicodeDecodeError:  # The reader of the format reports this.
-        return raw, None
+        return raw, []
     if ESCAPED_ACCENT in raw:
         content = _ESCAPED.sub(_unescaped, content)
     if unicodedata.is_normalized("NFC", content):
-        return raw, None
+        return raw, []
     composed = unicodedata.normalize("NFC", content)
     if len({*_WORD.findall(content)}) == len({*_WORD.findall(composed)}):
-        return raw, None
-    return composed.encode(), "names in both Unicode forms of accents (NFC and NFD) count as equal"
+        return raw, []
+    words = "names in both Unicode forms of accents (NFC and NFD) count as equal"
+    return composed.encode(), [Assumption("accents", words)]
 
 
 def _unescaped(found: re.Match[str]) -> str:

@@ -14,15 +14,18 @@ Their order differs between Jepsen's versions (``log-op`` in ``jepsen/src/jepsen
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from itertools import chain, pairwise
 
 from harness.core.errors import FormatError
-from harness.core.operations import History
 from harness.core.values import Value
-from harness.histories.assemble import TYPES, assemble
-from harness.histories.entry import Entry
-from harness.histories.syntax.edn import Text, read_value
+from harness.histories.entry import TYPES, Entry
+from harness.histories.reading import CUT_OFF, Reading
+from harness.histories.source import Text
+from harness.histories.syntax.edn import read_value
 
+OPEN_END = "open-end"
+"""The assumption that a last line without a line end is complete."""
 COLOURS = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
 _TYPE = f"(?:{'|'.join(TYPES)})"
 _JEPSEN = r"\bjepsen\.(?:util|print)\b"
@@ -61,39 +64,37 @@ _HALF_WORD = re.compile(r"[ \t](?:ni?|t(?:ru?)?|f(?:a(?:ls?)?)?)\Z")
 _EXAMPLE = "0 :invoke :write 3"
 
 
-def read_jepsen_log(text: Text, keyed: bool | None = None) -> History:
+def read_jepsen_log(reading: Reading, *, cut_off: bool = False) -> None:
     """Reads the events of a log. The records of other loggers are skipped.
 
-    ``keyed`` says whether values are ``[key value]``. None means that this is decided by looking at
-    the events.
+    With ``cut_off``, a last line without a line end is left out even if it looks complete.
 
     Raises:
-        FormatError: there is no event, or the file is damaged. The message has path, line and
-            column.
+        FormatError: there is no event, or the file is damaged.
     """
-    text = Text(COLOURS.sub("", text.content), text.path)
+    text = reading.text = Text(COLOURS.sub("", reading.text.content), reading.text.path)
     first = OPERATION.search(text.content)
     if first is None:
         raise text.error(0, f"expected lines of operations like {_EXAMPLE!r}, found none")
     plain = first["head"] is None
     half = text.content.rfind("\n") + 1
-    entries, warnings = _read(text, 0, half, plain=plain)
-    if text.content[half:].strip():
-        # A last line without a newline is complete, or the log was cut off while it was written.
-        line = text.line(half)
-        try:
-            last, _ = _read(text, half, len(text.content), plain=plain)
-            if last and not _HALF_WORD.search(text.content):
-                words = f"line {line} has no line end: it may be cut off"
-                return assemble(text, entries + last, [*warnings, words], keyed)
-        except FormatError:
-            pass
-        warnings.append(f"line {line} is cut off and was left out")
-    return assemble(text, entries, warnings, keyed)
+    reading.events, strays = _read(text, 0, half, plain=plain)
+    if strays:
+        lines = f"{len(strays)} lines" if len(strays) > 1 else "1 line"
+        words = f"{lines} without an operation left out, the first is line {text.line(strays[0])}"
+        reading.assume("other-lines", words)
+    last: list[Entry] = []
+    with suppress(FormatError):
+        last, _ = _read(text, half, len(text.content), plain=plain)
+    if last and not cut_off and not _HALF_WORD.search(text.content):
+        reading.events += last
+        reading.assume(OPEN_END, f"line {text.line(half)} has no line end: it may be cut off")
+    elif text.content[half:].strip():
+        reading.assume(CUT_OFF, f"line {text.line(half)} is cut off and was left out")
 
 
-def _read(text: Text, start: int, stop: int, *, plain: bool) -> tuple[list[Entry], list[str]]:
-    """The events in a part of the text, and a warning if other lines were left out.
+def _read(text: Text, start: int, stop: int, *, plain: bool) -> tuple[list[Entry], list[int]]:
+    """The events in a part of the text, and the offsets of other lines that were left out.
 
     ``plain`` text contains only events. In a log, the name of a logger comes before each event.
     Events without a logger are repetitions that a checker printed, so they are left out.
@@ -124,22 +125,10 @@ def _read(text: Text, start: int, stop: int, *, plain: bool) -> tuple[list[Entry
             strays += _strays(text, record.end() + length, end, plain=plain, alone=alone)
         if kind == "invoke" and error is not None:
             raise text.error(record.end(), f"expected one value, found {rest.strip()[:40]!r}")
-        process = record["process"].removeprefix(":")
-        entries.append(
-            Entry(
-                at=record.start(),
-                process=int(process) if process.isdecimal() and len(process) < 19 else process,
-                type=kind,
-                f=record["f"],
-                value=value,
-                error=error,
-            )
-        )
-    if not strays:
-        return entries, []
-    lines = f"{len(strays)} lines" if len(strays) > 1 else "1 line"
-    where = text.line(strays[0])
-    return entries, [f"{lines} without an operation left out, the first is line {where}"]
+        name = record["process"].removeprefix(":")
+        process = int(name) if name.isdecimal() and len(name) < 19 else name
+        entries.append(Entry(record.start(), process, kind, record["f"], value, error=error))
+    return entries, strays
 
 
 def _strays(text: Text, start: int, stop: int, *, plain: bool, alone: bool = False) -> list[int]:

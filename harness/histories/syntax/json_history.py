@@ -7,28 +7,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
 from functools import lru_cache
 from itertools import chain
 from json import JSONDecodeError, JSONDecoder
 from typing import Any, TypeAlias
 
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
-from harness.core.operations import History
-from harness.core.values import freeze
-from harness.histories.assemble import TIED, TYPES, assemble
-from harness.histories.entry import Entry, process_of
-from harness.histories.guesses.answers import completions
-from harness.histories.guesses.other_fields import with_other_fields
-from harness.histories.guesses.transaction_steps import Omissions, is_transaction
-from harness.histories.guesses.versions import version_fields
-from harness.histories.jsonl import SCALARS
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.field_names import Fields, other_fields, unusual_fields
+from harness.histories.entry import TYPES, Answer, Entry, process_of
+from harness.histories.field_names import Fields, other_fields, unusual_fields, version_fields
+from harness.histories.jsonl import frozen
+from harness.histories.reading import CUT_OFF, Reading
+from harness.histories.source import Text
 from harness.histories.syntax.jepsen_log import read_jepsen_log
 from harness.histories.syntax.operation_records import is_operation, read_operations
 from harness.histories.syntax.porcupine_events import is_porcupine_event, joined
-from harness.histories.times import with_nanoseconds
+from harness.histories.syntax.transaction_steps import Omissions, is_transaction
 
 Object: TypeAlias = Mapping[str, Any]
 
@@ -48,129 +41,100 @@ _TYPES = (
 _OF_RESULTS = frozenset({"valid?", ":valid?"})
 
 
-def read_json(text: Text, keyed: bool | None = None) -> History:
-    """Reads a history of JSON objects (see :func:`read_objects`), or a log of Jepsen in JSON.
-
-    ``keyed`` says whether values are ``[key value]``. None means that this is decided by looking at
-    the events.
+def read_json(reading: Reading) -> None:
+    """Reads JSON objects (see :func:`read_objects`).
 
     Raises:
-        FormatError: there is no event, or the file is damaged. The message has path, line and
-            column.
+        FormatError: the file is damaged.
     """
-    warnings: list[str] = []
-    objects = _objects(text, warnings)
-    first = next(objects, None)
-    if first is None:
-        return read_objects(text, (), warnings, keyed)
-    if "logger_name" in _plain(first[1]):
-        return _logged(text, chain([first], objects), keyed)
-    return read_objects(text, chain([first], objects), warnings, keyed)
+    read_objects(reading, _objects(reading))
 
 
-def read_objects(
-    text: Text,
-    objects: Iterable[tuple[int, Object]],
-    warnings: list[str],
-    keyed: bool | None = None,
-) -> History:
-    """Reads events or operations that are objects (docs/history-format.md).
+def read_objects(reading: Reading, objects: Iterator[tuple[int, Object]]) -> None:
+    """Reads events, operations, or a log that Jepsen wrote with the option ``--logging-json``.
 
-    Each object has its offset in the text. ``warnings`` can still grow while the objects are read.
+    Each object has its offset in the text.
 
     Raises:
-        FormatError: an object is not an event. The message has path, line and column.
+        FormatError: an object is none of these.
     """
-    objects = iter(objects)
-    first = next(objects, None)
-    if first is not None and is_porcupine_event(first[1]):
-        history = read_operations(text, joined(text, chain([first], objects)), warnings, keyed)
-        kept = tuple(it for it in history.warnings if not it.startswith("times "))
-        history = replace(history, timed=False, warnings=kept)
-    elif first is not None and is_operation(first[1]) and not _is_call(first[1]):
-        history = read_operations(text, chain([first], objects), warnings, keyed)
+    if (head := next(objects, None)) is None:
+        return
+    first, objects = head[1], chain([head], objects)
+    if "logger_name" in first and reading.format == "json":
+        messages = (f"{line.get('logger_name')}: {line.get('message')}" for _, line in objects)
+        content = "".join(message.replace("\n", " ") + "\n" for message in messages)
+        reading.text = Text(content, reading.text.path)
+        read_jepsen_log(reading)
+    elif is_porcupine_event(first):
+        reading.change(timed=False)
+        read_operations(reading, joined(reading.text, objects))
+    elif is_operation(first) and not _is_call(first):
+        read_operations(reading, objects)
+        if reading.assumes(CUT_OFF):
+            # Clients often record an operation when it ends.
+            words = (
+                "the file is cut off. A missing write may explain a read, so pass the whole file"
+            )
+            raise reading.text.error(len(reading.text.content), words)
     else:
-        history = _read_events(text, chain([first] if first else [], objects), warnings, keyed)
-    untied = history.untied and with_other_fields(text, history.untied)
-    return replace(with_other_fields(text, history), untied=untied)
+        _read_events(reading, objects)
 
 
-def _read_events(
-    text: Text, objects: Iterable[tuple[int, Object]], warnings: list[str], keyed: bool | None
-) -> History:
+def _read_events(reading: Reading, objects: Iterable[tuple[int, Object]]) -> None:
     calls: dict[int | str, Entry] = {}
-    returns: list[tuple[int, Entry, Fields]] = []
-    """The place, the call and the fields of each completion that does not say its outcome."""
     called: dict[int | str, str] = {"nemesis": ""}
-    times: list[object] = []
-    entries: list[Entry] = []
-    omissions = Omissions()
+    omissions, answers = Omissions(), []
     for at, data in objects:
         usual = data.keys() <= _USUAL  # This condition only saves time.
         event = data if usual else _plain(data)
-        get = event.get
-        try:
-            process, kind, f = process_of(get("process")), _type(get("type")), _name(get("f"))
-        except TypeError:  # One of them is a list or an object.
-            process = kind = f = None
-        if f is None and process is not None:
-            # A completion may leave out the function of its call.
-            f = called.get(process)
-        if get("process") is None or (f is None and process is not None):
-            process, f = omissions.filled(process, f, _frozen(get("value")))
-        if process is None or kind not in TYPES or f is None:
+        if (entry := _entry(at, event, called, omissions)) is None:
             needed = "an event with process, type and f, or an operation with start and end"
-            raise text.error(at, f"expected {needed}, found {_brief(event)}{_hint(event)}")
-        called[process] = f
-        times.append(get("time"))
-        index, node, error = get("index"), get("node"), get("error")
-        key, value = get("key"), get("value")
-        if kind != "invoke" and "result" in event and (value is None or "value" not in data):
-            value = event["result"]
-        others = () if usual else other_fields(data, event=True)
-        if kind == "ok" and process in calls and _name(event["type"]) in _RETURNS:
-            answer = {"result": value, "error": error, **{name: data[name] for name, _ in others}}
-            if "value" in event and get("result") is not None:
-                answer |= {"value": event["value"], "result": event["result"]}
-            returns.append((len(entries), calls[process], Fields(answer)))
-            others = other_fields(answer, event=False)
-        version, condition = (None, None) if usual else version_fields(event)
-        entries.append(
-            Entry(
-                at,
-                process,
-                kind,
-                f,
-                _frozen(value),
-                _frozen(key),
-                index=index if type(index) is int else None,
-                error=None if error is None else freeze(error),
-                node=node if isinstance(node, str) else None,
-                version=_frozen(version),
-                condition=_frozen(condition),
-                others=others,
-            )
-        )
-        if kind == "invoke":
-            calls[process] = entries[-1]
-    answers = completions(text, [it[1] for it in returns], [it[2] for it in returns], warnings)
-    for (place, *_), it in zip(returns, answers, strict=True):
-        version = entries[place].version if it.version is None else it.version
-        entries[place] = replace(
-            entries[place], type=it.type, value=it.value, error=it.error, version=version
-        )
-    entries, assumed = with_nanoseconds(text, entries, times)
-    history = assemble(text, entries, [*warnings, *assumed], keyed)
-    if TIED in history.warnings and any(entry.index is None for entry in entries):
-        # The files of several clients may have been joined and sorted by time. Then the order of
-        # the lines proves nothing for events with equal times.
-        return replace(history, untied=assemble(text, entries, (), keyed, untied=True))
-    return history
+            raise reading.text.error(at, f"expected {needed}, found {_brief(event)}{_hint(event)}")
+        called[entry.process], value = entry.f, event.get("value")
+        if not usual:
+            entry.version, entry.condition = map(frozen, version_fields(event))
+            entry.others = other_fields(data, event=True)
+            if entry.type != "invoke" and (value is None or "value" not in data):
+                value = event.get("result", value)
+        entry.value = frozen(value)
+        if entry.type == "invoke":
+            calls[entry.process] = entry
+        elif _name(event["type"]) in _RETURNS and entry.process in calls:
+            answers.append(_answer(calls[entry.process], entry, event, value))
+        reading.events.append(entry)
+    reading.answers = answers
+    reading.numbered = all(it.index is not None for it in reading.events)
 
 
-def _frozen(data: Any) -> Any:
-    """Does the same as ``freeze``, but faster for the most frequent types."""
-    return data if data.__class__ in SCALARS else freeze(data)
+def _entry(
+    at: int, event: Object, called: Mapping[int | str, str], omissions: Omissions
+) -> Entry | None:
+    """An event without its value. None if the object is no event."""
+    get = event.get
+    try:
+        process, kind, f = process_of(get("process")), _type(get("type")), _name(get("f"))
+    except TypeError:  # One of them is a list or an object.
+        return None
+    if f is None and process is not None:
+        f = called.get(process)  # A completion may leave out the function of its call.
+    if get("process") is None or (f is None and process is not None):
+        process, f = omissions.filled(process, f, frozen(get("value")))
+    if process is None or kind not in TYPES or f is None:
+        return None
+    key, index, error, node = frozen(get("key")), get("index"), frozen(get("error")), get("node")
+    index, node = index if type(index) is int else None, node if isinstance(node, str) else None
+    return Entry(at, process, kind, f, None, key, get("time"), index, error, node)
+
+
+def _answer(call: Entry, completion: Entry, event: Object, result: Any) -> Answer:
+    """Gives a completion that states no outcome the fields of an operation."""
+    data = {"result": result, "error": event.get("error")}
+    data |= {name: event[name] for name, _ in completion.others}
+    if "value" in event and event.get("result") is not None:
+        data |= {"value": event["value"], "result": event["result"]}
+    completion.others = other_fields(data, event=False)
+    return Answer(call, completion, Fields(data))
 
 
 @lru_cache(maxsize=10_000)
@@ -205,27 +169,20 @@ def _hint(event: Object) -> str:
     return ""
 
 
-def _logged(text: Text, lines: Iterable[tuple[int, Object]], keyed: bool | None) -> History:
-    """Reads a log that Jepsen wrote with the option ``--logging-json``."""
-    messages = (f"{line.get('logger_name')}: {line.get('message')}" for _, line in lines)
-    content = "".join(message.replace("\n", " ") + "\n" for message in messages)
-    return read_jepsen_log(Text(content, text.path), keyed)
-
-
-def _objects(text: Text, warnings: list[str]) -> Iterator[tuple[int, Object]]:
+def _objects(reading: Reading) -> Iterator[tuple[int, Object]]:
     """The JSON objects of the events, each with its offset.
 
     Raises:
         FormatError: the JSON is damaged, or an event is not an object.
     """
-    content = text.content
-    at, listed = _beginning(text, warnings)
+    text, content = reading.text, reading.text.content
+    at, listed = _beginning(reading)
     while content[at : at + 1] not in (("", "]") if listed else ("",)):
         try:
             data, end = _DECODE(content, at)
         except JSONDecodeError as error:
             if _breaks_off(error):
-                warnings.append(f"line {text.line(at)} is cut off and was left out")
+                reading.assume(CUT_OFF, f"line {text.line(at)} is cut off and was left out")
                 return
             words = f"damaged JSON: {error.msg}, found {content[error.pos :][:20]!r}"
             raise text.error(error.pos, words) from None
@@ -236,30 +193,24 @@ def _objects(text: Text, warnings: list[str]) -> Iterator[tuple[int, Object]]:
             raise text.error(at, f"damaged JSON: {str(error).partition(';')[0]}") from None
         if not isinstance(data, dict):
             raise text.error(at, f"expected an event, found {content[at:][:20]!r}")
-        if (
-            end - at > 2 * MAX_DEPTH
-            and _brackets(content[at:end]) > MAX_DEPTH
-            and is_too_deep(data)
-        ):
+        if end - at > 2 * MAX_DEPTH and _may_be_deep(content[at:end]) and is_too_deep(data):
             raise text.error(at, TOO_DEEP)
         yield at, data
         at = _after_blanks(content, end)
     if listed and at == len(content):
-        warnings.append(
-            f"the file is cut off in line {text.line(at)}: the events before it were read"
-        )
+        reading.cut_off(at)
     elif listed and content.lstrip()[0] == "[" and content[at + 1 :].strip():
         end = _after_blanks(content, at + 1)
         raise text.error(end, f"expected the end, found {content[end:][:20]!r}")
 
 
-def _brackets(content: str) -> int:
-    return content.count("[") + content.count("{")
+def _may_be_deep(content: str) -> bool:
+    return content.count("[") + content.count("{") > MAX_DEPTH
 
 
-def _beginning(text: Text, warnings: list[str]) -> tuple[int, bool]:
+def _beginning(reading: Reading) -> tuple[int, bool]:
     """The offset of the first event, and whether the events are in a list."""
-    content = text.content
+    text, content = reading.text, reading.text.content
     at = _after_blanks(content, 0)
     if content[at : at + 1] == "[":
         return _after_blanks(content, at + 1), True
@@ -273,7 +224,7 @@ def _beginning(text: Text, warnings: list[str]) -> tuple[int, bool]:
         return lists[0], True
     following = _after_blanks(content, end)
     if first is not None and _is_entry(_peek(content, following)[0]):
-        warnings.append(f"line {text.line(at)} is not an event and was left out")
+        reading.assume("title", f"line {text.line(at)} is not an event and was left out")
         return following, False
     return at, False
 
@@ -317,10 +268,7 @@ def _peek(content: str, at: int) -> tuple[Object | None, int]:
 def _is_entry(data: Object | None) -> bool:
     """Whether a JSON object is an event, an operation or a record of a log."""
     return data is not None and (
-        _is_event(data)
-        or "logger_name" in _plain(data)
-        or is_operation(data)
-        or is_porcupine_event(data)
+        _is_event(data) or "logger_name" in data or is_operation(data) or is_porcupine_event(data)
     )
 
 
@@ -334,7 +282,7 @@ def _is_event(data: Object) -> bool:
     if not isinstance(event.get("type"), str):
         return False
     if "process" not in event:
-        return event["type"] in TYPES and is_transaction(_frozen(event.get("value")))
+        return event["type"] in TYPES and is_transaction(frozen(event.get("value")))
     named = {name.lstrip(":").lower() for name in data}
     return {"process", "type", "f"} <= named or _type(event["type"]) in TYPES
 

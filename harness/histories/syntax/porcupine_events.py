@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from harness.histories.syntax.edn import Text
+from harness.histories.source import Text
 
 
 def is_porcupine_event(data: Mapping[str, Any]) -> bool:

@@ -9,10 +9,10 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.transactions import READ, TXN, WRITE
-from harness.histories.assemble import process_numbers
-from harness.histories.syntax.edn import Text
+from harness.histories.entry import Entry
+from harness.histories.reading import Reading
+from harness.histories.source import Text
 
 _NUMBER = r"\s*(-?[0-9]{1,30})\s*"
 _AWDIT = re.compile(rf"([rw])\s{_NUMBER}\s{_NUMBER}|-+|=+")
@@ -39,7 +39,7 @@ def session_format(content: str) -> str | None:
     return "awdit" if _AWDIT.fullmatch(first) else "plume" if _PLUME.fullmatch(first) else None
 
 
-def read_awdit(text: Text) -> History:
+def read_awdit(reading: Reading) -> None:
     """Reads lines like ``w 3 7``. A line of ``-`` ends a transaction, and one of ``=`` a session.
 
     As in AWDIT, the transaction that writes the initial values is an ordinary one.
@@ -49,7 +49,7 @@ def read_awdit(text: Text) -> History:
     """
     transactions: list[_Transaction] = []
     session, ended = 0, True
-    for line, found in _lines(text, _AWDIT, "`r KEY VALUE`, `w KEY VALUE`, ----- or ====="):
+    for line, found in _lines(reading.text, _AWDIT, "`r KEY VALUE`, `w KEY VALUE`, ----- or ====="):
         if found[1] is None:
             ended = True
             if found[0][0] == "=" and transactions:
@@ -59,17 +59,17 @@ def read_awdit(text: Text) -> History:
             transactions.append(_Transaction(line, session))
             ended = False
         transactions[-1].steps.append((found[1], int(found[2]), int(found[3])))
-    return _history(transactions, [])
+    _add(reading, transactions)
 
 
-def read_plume(text: Text) -> History:
+def read_plume(reading: Reading) -> None:
     """Reads lines like ``w(key,value,session,transaction)``.
 
     Raises:
         FormatError: a line is something else. The message has path and line.
     """
     transactions: dict[tuple[int, int, int], _Transaction] = {}
-    for line, found in _lines(text, _PLUME, "r(KEY,VALUE,SESSION,TRANSACTION) or w(…)"):
+    for line, found in _lines(reading.text, _PLUME, "r(KEY,VALUE,SESSION,TRANSACTION) or w(…)"):
         key, value, session, number = map(int, found.groups()[1:])
         # The file does not show which aborted steps belong together, so each stands alone.
         name = session, number, line if number == _ABORTED else 0
@@ -78,10 +78,11 @@ def read_plume(text: Text) -> History:
         transactions[name].steps.append((found[1], key, value))
     listed = [*transactions.values()]
     zeros = [it for it in listed if any(_writes_initial(step) for step in it.steps)]
-    if len(zeros) != 1 or zeros[0].aborted or not all(map(_writes_initial, zeros[0].steps)):
-        return _history(listed, [])
-    words = f"the transaction in line {zeros[0].line} counts as the initial state"
-    return _history([it for it in listed if it is not zeros[0]], [words])
+    if len(zeros) == 1 and not zeros[0].aborted and all(map(_writes_initial, zeros[0].steps)):
+        listed.remove(zeros[0])
+        words = f"the transaction in line {zeros[0].line} counts as the initial state"
+        reading.assume("initial-transaction", words)
+    _add(reading, listed)
 
 
 def _writes_initial(step: tuple[str, int, int]) -> bool:
@@ -100,23 +101,23 @@ def _lines(text: Text, form: re.Pattern[str], expected: str) -> Iterator[tuple[i
         at += len(line) + 1
 
 
-def _history(transactions: Sequence[_Transaction], warnings: list[str]) -> History:
-    """A history in which all transactions overlap. The index of each is its first line."""
+def _add(reading: Reading, transactions: Sequence[_Transaction]) -> None:
+    """Adds transactions that all overlap. The index of each is its first line."""
     steps = [step for it in transactions for step in it.steps]
     unwritten = {key for kind, key, value in steps if kind == READ and value == _INITIAL}
     unwritten -= {step[1] for step in steps if _writes_initial(step)}
     if unwritten:
-        warnings.append(f"a read of {_INITIAL} counts as a read of the initial state, nil")
-    processes = process_numbers((it.session for it in transactions), warnings)
-    operations = []
+        reading.assume("zero-as-nil", "a read of 0 counts as a read of the initial state, nil")
+    pairs = []
     for place, it in enumerate(transactions):
         asked = tuple((kind, key, None if kind == READ else value) for kind, key, value in it.steps)
         answered = tuple(
             (kind, key, None if value == _INITIAL and key in unwritten else value)
             for kind, key, value in it.steps
         )
-        outcome, result = (Outcome.FAIL, None) if it.aborted else (Outcome.OK, answered)
-        call, end = Call(TXN, None, asked), len(transactions) + place
-        process = processes[it.session]
-        operations.append(Operation(it.line, process, call, outcome, place, end, result))
-    return History(tuple(operations), tuple(warnings), timed=False, sessions_only=True)
+        outcome, result = ("fail", None) if it.aborted else ("ok", answered)
+        call = Entry(0, it.session, "invoke", TXN, asked, time=place, index=it.line)
+        end = Entry(0, it.session, outcome, TXN, result, time=len(transactions) + place)
+        pairs.append((call, end))
+    reading.pairs = pairs
+    reading.change(timed=False, sessions_only=True)

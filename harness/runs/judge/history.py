@@ -18,22 +18,18 @@ from harness.checker.checks.versions import UNCLEAR, VersionCheck
 from harness.checker.levels.precedences import renumbered_clients
 from harness.checker.models.guess import Guess, guess
 from harness.checker.models.registry import MODELS, parse_model
-from harness.core.columns import distinct, of_form, samples
+from harness.core.columns import of_form, samples
 from harness.core.errors import UsageError
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
 from harness.core.run import Ending
-from harness.core.text_numbers import with_equal_numbers, with_equal_steps, with_numbers
 from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
-from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
-from harness.histories.formats import Recorded
-from harness.histories.guesses.doubts import Doubt
-from harness.histories.guesses.function_names import with_known_functions
-from harness.histories.guesses.spellings import with_plain_results
+from harness.histories.guesses.order import for_model
 from harness.histories.memory_cap import within_memory
+from harness.histories.reading import Assumption, Doubt, Recorded
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
 
@@ -102,18 +98,9 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     ):
         from harness.runs.judge.transactions import judge_transactions  # Few files need it.
 
-        history = with_equal_steps(recorded.history, _least_texts(recorded))
-        recorded = replace(recorded, history=history)
+        recorded = for_model(recorded, "steps")
         return judge_transactions(path, recorded, choices, partial(_judge_object, path, recorded))
     return _judge_object(path, recorded, choices)
-
-
-def _least_texts(recorded: Recorded) -> int:
-    """How many results must be texts to show that the system stores all numbers as text.
-
-    Clients in Clojure convert values on purpose, so a single text does not prove it.
-    """
-    return 1 if recorded.format.startswith(("json", "csv")) else 2
 
 
 def _judge_bank(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -129,12 +116,7 @@ def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks a history against the model of an object."""
     model = choices.model or recorded.header.model
     functions = None if model is None else parse_model(model).functions
-    history = with_known_functions(recorded.history, functions)
-    if recorded.format.partition(":")[0] in ("json", "csv"):
-        history = with_plain_results(history)
-    if recorded.format.startswith("csv") and "append" not in history.called():
-        history = with_numbers(history)  # A cell does not show whether 5 is a text.
-    recorded = replace(recorded, history=with_equal_numbers(history, _least_texts(recorded)))
+    recorded = for_model(recorded, "names", "values", "numbers", functions=functions)
     if model is not None:
         return _judge_as(model, path, recorded, choices)
     if set(recorded.history.called()) == {"generate"}:
@@ -150,7 +132,7 @@ def _judge_guessed(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """
     guessed = guess(recorded.history)
     functions = parse_model(guessed.models[0]).functions
-    recorded = replace(recorded, history=with_known_functions(recorded.history, functions))
+    recorded = for_model(recorded, "names", functions=functions)
 
     def judged_as(model: str) -> Judged:
         return _judge_as(model, path, recorded, choices)
@@ -256,32 +238,27 @@ def _judge_as(
     )
     checkers += [SumCheck()] if counters else []
     timed = run_timed(checkers, evidence, choices)
-    warnings = _not_judged(history, timed[0], promise, sum(map(len, counters)))
-    recorded = replace(recorded, history=replace(history, warnings=(*history.warnings, *warnings)))
+    recorded = recorded.assuming(*_not_judged(history, timed[0], promise, sum(map(len, counters))))
     return judged_history(path, recorded, model, timed, model_given=choices.model is not None)
 
 
 def _not_judged(
     history: History, results: Sequence[CheckResult], promise: str, sums: int
-) -> Iterator[str]:
-    """Warnings about what the checks leave out. ``sums`` results of increments are checked."""
+) -> Iterator[Assumption]:
+    """What the checks leave out. ``sums`` results of increments are checked."""
     for unclear in filter(None, (it.figures.get(UNCLEAR) for it in results)):
-        yield f"conditions that may count differently from the answers are not judged: {unclear}"
-    keys: set[Value] = set()
-    if len({type(it.call.key) for it in samples(history.operations)}) > 1:
-        keys = {it.call.key for it in distinct(history.operations, "key")}
-    if both := sorted(it for it in keys if isinstance(it, int) and str(it) in keys):
-        yield f'the keys {both[0]} and "{both[0]}" count as different objects'
+        words = "conditions that may count differently from the answers are not judged"
+        yield Assumption("versions", f"{words}: {unclear}")
     if left := len(history.sums) - sums:
-        yield f"numbers that additions or deletes returned are not judged: {left:,}"
-    if promise == LINEARIZABLE:
-        return
-    if history.versions:
-        yield f"versions are judged only with --promise {LINEARIZABLE}"
-    if renumbered_clients(history.operations):
-        yield (
+        words = f"numbers that additions or deletes returned are not judged: {left:,}"
+        yield Assumption("sums", words)
+    if promise != LINEARIZABLE and history.versions:
+        yield Assumption("versions", f"versions are judged only with --promise {LINEARIZABLE}")
+    if promise != LINEARIZABLE and renumbered_clients(history.operations):
+        yield Assumption(
+            "new-clients",
             "after an unknown outcome a process counts as a new client, because it may have "
-            "reconnected: its order before and after this call is not judged"
+            "reconnected: its order before and after this call is not judged",
         )
 
 

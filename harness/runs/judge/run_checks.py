@@ -13,7 +13,7 @@ from harness.core.extras import is_strict
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import RunRecord
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
-from harness.histories.formats import Recorded
+from harness.histories.reading import Recorded
 from harness.runs.judge.verdict import ending_of_history
 
 

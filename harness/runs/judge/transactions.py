@@ -21,7 +21,7 @@ from harness.core.protocols import Evidence
 from harness.core.run import Ending
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.verdict import LEVELS, LINEARIZABLE
-from harness.histories.formats import Recorded
+from harness.histories.reading import Recorded
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
 
@@ -52,8 +52,7 @@ def judge_transactions(
     promise = choices.promise or (LINEARIZABLE if model == RW_REGISTER and timed else SERIALIZABLE)
     registers = model == RW_REGISTER and timed and {*history.called()} == {TXN}
     searchable = registers and given is None and promise in LEVELS
-    of_elle = recorded.format.startswith(("edn", "json:")) or recorded.format == "json"
-    if searchable and (promise != LINEARIZABLE or not (of_elle or all_reads_failed(history))):
+    if searchable and (promise != LINEARIZABLE or not _begins_empty(recorded)):
         return as_one_object(choices)
     level = level_of_transactions(promise)
     if model == LIST_APPEND:
@@ -87,6 +86,12 @@ def judge_transactions(
         broken = [RunOutcome.BROKEN] if level == STRICT_SERIALIZABLE else []
         return searched(RunOutcome.PASSED, *broken) or judged
     return judged
+
+
+def _begins_empty(recorded: Recorded) -> bool:
+    """Whether the file has one of Elle's formats, or its initial values cannot matter."""
+    of_elle = recorded.format.partition(":")[0] in ("edn", "json")
+    return of_elle or all_reads_failed(recorded.history)
 
 
 def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -> Judged:

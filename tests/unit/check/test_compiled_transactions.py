@@ -106,9 +106,9 @@ def test_python_reads_unusual_steps(tmp_path, old, new):
 def test_a_chunk_may_end_anywhere(text, syntax):
     read = partial(read_in_python, path=Path("history"))
     for most in (1, 2, 7, 17, 40):
-        found = read_plain(Trickle(text.encode(), most), syntax, lambda it: read(it).history)
+        found = read_plain(Trickle(text.encode(), most), syntax, read)
         assert found is not None
-        assert found.history.operations == read(text.encode()).history.operations
+        assert found.recorded.history.operations == read(text.encode()).history.operations
 
 
 @pytest.mark.usefixtures("as_columns")

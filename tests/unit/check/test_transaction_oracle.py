@@ -13,8 +13,8 @@ from harness.checker.checks.isolation import IsolationCheck
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.edn_history import read_edn
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 from tests.fuzz_transactions import Tally, describe, differences, random_case, verdicts
 from tests.transaction_oracle import LEVELS, REGISTER_LEVELS, SESSION, Oracle, implied_by
 from tests.transaction_proofs import flaws
@@ -77,7 +77,11 @@ def example(name: str) -> tuple[str, History, dict[str, bool]]:
     model = "closed-predicate" if ":rp" in text else model
     holding = set().union(*map(implied_by, strongest))
     levels = ALL if model == "rw-register" else LEVELS
-    return model, read_edn(Text(text, name)), {level: level in holding for level in levels}
+    return (
+        model,
+        read_text(Text(text, name), "edn").history,
+        {level: level in holding for level in levels},
+    )
 
 
 @pytest.mark.parametrize("name", SMALLEST)
@@ -132,7 +136,9 @@ def test_a_wrong_proof_is_noticed() -> None:
     ],
 )
 def test_a_proof_keeps_a_value_without_a_writer(steps: str) -> None:
-    history = read_edn(Text(f"[0 :invoke :txn [{steps}]] [0 :ok :txn [{steps}]]", ""))
+    history = read_text(
+        Text(f"[0 :invoke :txn [{steps}]] [0 :ok :txn [{steps}]]", ""), "edn"
+    ).history
     anomalies = IsolationCheck(SERIAL).check(Evidence(history), Limits()).anomalies
     assert len(anomalies) == 2
     assert not [flaw for it in anomalies for flaw in flaws(it, SERIAL, history.operations)]

@@ -19,9 +19,16 @@ from harness.core.operations import (
     Outcome,
     operation,
 )
-from harness.core.text_numbers import WARNING, with_equal_numbers
 from harness.core.values import Value
 from harness.core.verdict import Verdict
+from harness.histories.guesses.numbers import EQUAL
+from harness.histories.guesses.order import for_model
+from harness.histories.jsonl import Header
+from harness.histories.reading import Recorded
+
+
+def with_equal_numbers(history: History) -> History:
+    return for_model(Recorded("jsonl", Header(), history), "numbers").history
 
 
 def events(*calls: tuple[str, Value]) -> list[Event]:
@@ -63,7 +70,7 @@ Calls: TypeAlias = list[tuple[str, Value]]
 )
 def test_numbers_equal_their_texts_if_all_results_are_texts(model: str, calls: Calls) -> None:
     same = with_equal_numbers(history(*calls))
-    assert same.warnings == (WARNING,)
+    assert same.warnings == (EQUAL.text,)
     assert check(same, model).verdict is Verdict.VALID
     live = LiveCheck(model)
     for event in events(*calls):
@@ -83,7 +90,7 @@ def test_numbers_equal_their_texts_if_all_results_are_texts(model: str, calls: C
 )
 def test_other_histories_stay_as_they_are(calls: Calls) -> None:
     recorded = history(*calls)
-    assert with_equal_numbers(recorded) is recorded
+    assert with_equal_numbers(recorded) == recorded
 
 
 def test_a_stale_read_of_text_is_still_a_violation() -> None:

@@ -87,3 +87,46 @@ def test_keys_that_expire(form, field, last, outcome, ending):
     head = f"client,start,end,op,value,{field},expected_version"
     table = f"{head}\n1,1,2,put,a,5,0\n1,3,4,put,b,5,1\n2,20,21,{last}\n"
     assert ending(form(table)).outcome is outcome
+
+
+
+
+@pytest.mark.parametrize("log", [False, True])
+@pytest.mark.parametrize(
+    ("reads", "outcome"),
+    [
+        (["[2 1]"], RunOutcome.PASSED),
+        (["[1 2]"], RunOutcome.BROKEN),
+        (["#{2 1}"], RunOutcome.UNDECIDED),
+        (["[2 1]", "#{2 1}"], RunOutcome.UNDECIDED),
+        (["#{2 1}", "#{1}"], RunOutcome.BROKEN),
+    ],
+)
+def test_a_set_does_not_show_the_order_of_a_list(reads, outcome, log, ending):
+    event = "0 :%s :txn [%s]\n" if log else "{:process 0 :type :%s :f :txn :value [%s]}\n"
+    pairs = [("[:append :x 2] [:append :x 1]",) * 2]
+    pairs += [("[:r :x nil]", f"[:r :x {it}]") for it in reads]
+    text = "".join(event % ("invoke", call) + event % ("ok", answer) for call, answer in pairs)
+    assert ending(text).outcome is outcome
+
+
+@pytest.mark.parametrize(
+    ("rows", "outcome"),
+    [
+        ("2,get,3,4,,key not found", RunOutcome.BROKEN),
+        ("2,get,3,4,,An error occurred (NoSuchKey) in GetObject", RunOutcome.BROKEN),
+        ("2,get,3,4,,raft log entry not found", RunOutcome.UNDECIDED),
+        ("2,get,3,4,raft log entry not found,", RunOutcome.UNDECIDED),
+        ("2,get,3,4,,raft log entry not found\n2,get,5,6,,", RunOutcome.BROKEN),
+        ("2,put,3,4,8,precondition failed\n2,get,5,6,8,", RunOutcome.BROKEN),
+        ("2,put,3,4,8,retry: precondition failed\n2,get,5,6,8,", RunOutcome.UNDECIDED),
+    ],
+)
+def test_a_phrase_within_an_error_proves_no_violation(rows, outcome, ending):
+    assert ending(f"client,op,start,end,value,error\n1,put,1,2,7,\n{rows}\n").outcome is outcome
+
+
+def test_an_error_does_not_turn_a_failed_read_into_a_read_of_nil(ending):
+    text = """[0 :invoke :write 1] [0 :ok :write 1] [0 :invoke :read nil] [0 :ok :read 1]
+        [0 :invoke :read nil] [0 :fail :read nil "raft log entry not found"]"""
+    assert ending(text).outcome is RunOutcome.PASSED

@@ -154,8 +154,8 @@ def test_a_chunk_may_end_anywhere(text, syntax):
     wanted = read(text.encode()).history.operations
     for most in (1, 2, 7, 17, 40):
         file = Trickle(text.encode(), most)
-        found = read_plain(file, syntax, lambda it: read(it).history, b"INFO  jepsen.util - ")
-        assert found is not None and found.history.operations == wanted
+        found = read_plain(file, syntax, read, b"INFO  jepsen.util - ")
+        assert found is not None and found.recorded.history.operations == wanted
 
 
 def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
@@ -179,7 +179,7 @@ def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
         wanted = other_reading(read_in_python(path.read_bytes(), path))
         assert other_reading(read_history(path)) == wanted, seed
         found = read_plain(
-            io.BytesIO(path.read_bytes()), "json", lambda it: read_in_python(it, path).history
+            io.BytesIO(path.read_bytes()), "json", lambda it: read_in_python(it, path)
         )
         if found is not None and "latency_ms" not in extra:
             assert found.repeats == bool(wanted), seed

@@ -13,7 +13,8 @@ from harness.checker import check
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH, Call, History, Operation, Outcome
 from harness.core.verdict import ExitCode, Verdict
-from harness.histories.guesses.fences import with_tokens
+from harness.histories.guesses.fences import locks
+from harness.histories.reading import Reading
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 
@@ -97,5 +98,6 @@ def test_a_correct_lock_passes(seed: int, reentrant: bool) -> None:
         operations.append(Operation(index, process, Call(f), outcome, now, end, result, error))
         now += 2
     assume(any(it.result for it in operations))
-    changed, _ = with_tokens(operations)
-    assert check(History(changed), "fenced-lock").verdict is Verdict.VALID
+    reading = Reading("edn", history=History(operations))
+    reading.assumptions += locks(reading)
+    assert check(reading.history, "fenced-lock").verdict is Verdict.VALID

@@ -24,7 +24,7 @@ import pytest
 from harness.core.errors import FormatError, UsageError
 from harness.core.operations import Outcome
 from harness.histories.formats import recognise
-from harness.histories.syntax.edn import Text
+from harness.histories.source import Text
 from harness.store import read_history
 
 if sys.version_info >= (3, 14):

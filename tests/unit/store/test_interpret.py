@@ -9,14 +9,14 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.edn_history import read_edn
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 from harness.store import read_history
 from tests.edn_writer import to_edn
 
 
 def edn(text: str) -> History:
-    return read_edn(Text(text, "f.edn"))
+    return read_text(Text(text, "f.edn"), "edn").history
 
 
 def summary(history: History) -> list[tuple[str, str, str | None]]:
@@ -171,7 +171,9 @@ def test_keyed_decides_what_pairs_are() -> None:
     filled, empty = text % ("[1 5]", "[1 5]"), text % ("nil", "[1 5]")
 
     def keys(text: str, keyed: bool | None) -> tuple[list[Value], int]:
-        history = read_edn(Text(text, "f.edn"), keyed=keyed)
+        history = read_text(
+            Text(text, "f.edn"), {None: "edn", True: "edn:keyed", False: "edn:plain"}[keyed]
+        ).history
         return [item.call.key for item in history.operations], len(history.warnings)
 
     assert keys(filled, None) == ([1, 1], 1)

@@ -7,8 +7,8 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.values import Record
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.jepsen_log import read_jepsen_log
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 
 OPERATIONS = (
     ("3", ":invoke", ":write", "1"),
@@ -36,7 +36,7 @@ HEADS = {
 
 
 def log(*lines: str, end: str = "\n") -> History:
-    return read_jepsen_log(Text("\n".join(lines) + end, "f.log"))
+    return read_text(Text("\n".join(lines) + end, "f.log"), "jepsen-log").history
 
 
 def summary(history: History) -> list[tuple[str, str, str | None]]:

@@ -8,12 +8,12 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.json_history import read_json
+from harness.histories.formats import read_text
+from harness.histories.source import Text
 
 
 def read(text: str) -> History:
-    return read_json(Text(text, "h.json"))
+    return read_text(Text(text, "h.json"), "json").history
 
 
 def summary(history: History) -> list[tuple[int, str, str]]:

@@ -20,7 +20,7 @@ END = '{"index":1,"type":"ok","of":0,"process":3,"time":20,"f":"write"}'
 
 
 def read(*lines: str, end: str = "\n") -> History:
-    return read_jsonl(("\n".join([HEADER, *lines]) + end).encode(), "h.jsonl")[1]
+    return read_jsonl(("\n".join([HEADER, *lines]) + end).encode(), "h.jsonl").history
 
 
 EVENTS: list[Event] = [
@@ -42,7 +42,8 @@ def test_written_events_are_read(tmp_path: Path) -> None:
     for event in EVENTS:
         writer.write(event)
     writer.close()
-    got, history = read_jsonl(path.read_bytes(), str(path))
+    recorded = read_jsonl(path.read_bytes(), str(path))
+    got, history = recorded.header, recorded.history
     assert got == header
     assert tuple(history.operations) == pair(EVENTS)
     assert history.warnings == ()

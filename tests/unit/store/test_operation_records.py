@@ -8,12 +8,21 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History, Outcome
-from harness.histories.syntax.edn import Text
-from harness.histories.syntax.json_history import read_json
+from harness.histories.formats import read_text
+from harness.histories.reading import Recorded
+from harness.histories.source import Text
 
 
-def read(*records: dict[str, object]) -> History:
-    return read_json(Text("".join(f"{json.dumps(record)}\n" for record in records), "h.json"))
+def recorded(*records: object) -> Recorded:
+    return read_text(Text("".join(f"{json.dumps(it)}\n" for it in records), "h.json"), "json")
+
+
+def read(*records: object) -> History:
+    return recorded(*records).history
+
+
+def assumed(*records: object) -> set[str]:
+    return {it.id for it in recorded(*records).assumptions}
 
 
 def summary(history: History) -> list[tuple[int, str, str]]:
@@ -193,7 +202,7 @@ def test_fail_is_definite_if_there_is_another_word_for_unknown_outcomes() -> Non
     write = {"client": 0, "op": "write", "value": 1, "start": 1, "end": 2, "status": "fail"}
     history = read(write, write | {"start": 3, "end": 4, "status": "unknown"})
     assert [item.outcome for item in history.operations] == [Outcome.FAIL, Outcome.INFO]
-    assert "operations with the status fail may have taken effect: 1" in read(write).warnings
+    assert "unclear-status" in assumed(write)
 
 
 def test_records_may_have_any_order_and_equal_times() -> None:
@@ -262,7 +271,7 @@ def test_a_cut_file_is_refused() -> None:
     lines = "".join(json.dumps(record) + "\n" for record in records)
     for text in (lines[:-20], json.dumps(records)[:-20]):
         with pytest.raises(FormatError, match="the file is cut off"):
-            read_json(Text(text, "f"))
+            read_text(Text(text, "f"), "json")
 
 
 def test_processes_may_have_a_decimal_point() -> None:
@@ -274,6 +283,5 @@ def test_processes_may_have_a_decimal_point() -> None:
 
 def test_operations_in_the_same_second_are_concurrent() -> None:
     write = {"client": 1, "op": "write", "value": 5, "start": 1_775_037_600, "end": 1_775_037_600}
-    words = "times are whole seconds: operations in the same second count as concurrent"
-    assert words in read(write).warnings
-    assert words not in read(write | {"end": 1_775_037_600.5}).warnings
+    assert "whole-seconds" in assumed(write)
+    assert "whole-seconds" not in assumed(write | {"end": 1_775_037_600.5})

@@ -16,9 +16,9 @@ from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import NodeStatus
 from harness.core.run import Ending, RoleSpan
-from harness.core.text_numbers import WARNING
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode, Verdict
+from harness.histories.guesses.numbers import EQUAL
 from harness.store import RunFolder, load_evidence, load_meta, load_run
 from harness.store.load import load_ending
 from harness.store.roles import roles_from_samples
@@ -84,7 +84,7 @@ def test_a_finished_run(tmp_path: Path) -> None:
 def test_a_system_may_return_numbers_as_text(tmp_path: Path) -> None:
     history = load_run(run_folder(tmp_path, answer="3")).history
     assert history.operations[1].result == 3
-    assert history.warnings == (WARNING,)
+    assert history.warnings == (EQUAL.text,)
 
 
 def test_roles_from_samples_and_clocks(tmp_path: Path) -> None:

@@ -12,23 +12,8 @@ from functools import lru_cache
 from typing import Any
 
 from harness.core.values import Value, freeze
-from harness.histories.guesses.versions import version_fields, version_names
 
-_UNITS = frozenset(
-    [
-        "ns",
-        "us",
-        "ms",
-        "s",
-        "sec",
-        "seconds",
-        "nanos",
-        "micros",
-        "millis",
-        "nanoseconds",
-        "milliseconds",
-    ]
-)
+_UNIT = re.compile(r"[num]?s|sec|(nano|milli)?seconds|nanos|micros|millis")
 _MOMENT = frozenset(["time", "at", "ts", "timestamp", "t"])
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 
@@ -79,6 +64,18 @@ A name is in lower case and without blanks. An ``@`` at the end stands for a wor
 as in ``start_time`` and ``startedAt``. If several fields have a name, the first one gets it.
 """
 
+_VERSIONS = (
+    *("modrevision", "modifyindex", "mzxid", "version", "revision", "etag", "resourceversion"),
+    *("position", "ver", "rev"),
+)
+"""Names of fields with a version, without capitals and punctuation. The first one is used."""
+_CONDITIONS = (
+    *("expectedversion", "expectedrevision", "expectedetag", "ifmatch", "ifversion", "oldversion"),
+    *("prevversion", "prevrevision", "previndex", "ifmodrevision"),
+)
+"""Names of fields with the version that a call requires."""
+_ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
+"""Names of fields with ``*`` or true if the object must not exist, which is version 0."""
 _UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of)@?")
 """Matches the names of fields that say nothing about the data."""
 
@@ -160,9 +157,31 @@ def _fields(names: tuple[str, ...], *, event: bool) -> Mapping[str, str]:
 def plain_name(name: str) -> str:
     """The form of a name in :data:`_OPERATION`: ``client`` for ``Client ID`` and ``clientId``."""
     words = [word.lower() for word in _WORD.findall(name)]
-    words = [word for word in words if word not in _UNITS] or words
+    words = [word for word in words if not _UNIT.fullmatch(word)] or words
     if len(words) > 1:
         words = [word for word in words if word != "id"]
     moment = len(words) > 1 and not _MOMENT.isdisjoint(words)
     kept = [word for word in words if not (moment and word in _MOMENT)]
     return "".join(kept) + "@" * moment
+
+
+@lru_cache(maxsize=1000)
+def version_names(names: tuple[object, ...]) -> tuple[str | None, ...]:
+    """The names of the first fields in :data:`_VERSIONS`, :data:`_CONDITIONS` and :data:`_ABSENT`.
+
+    None if there is none.
+    """
+    plain = {re.sub(r"[\W_]", "", name).lower(): name for name in names if isinstance(name, str)}
+    groups = (_VERSIONS, _CONDITIONS, _ABSENT)
+    return tuple(next((plain[name] for name in it if name in plain), None) for it in groups)
+
+
+def version_fields(event: Mapping[Any, Any]) -> tuple[Any, Any]:
+    """The version in the fields of an event or of a map, and the version that it requires."""
+    version, condition, absent = names = version_names(tuple(event))
+    if names == (None, None, None):  # This condition only saves time.
+        return None, None
+    required = None if condition is None else event[condition]
+    if absent is not None and event[absent] in ("*", True):
+        required = 0
+    return None if version is None else event[version], required

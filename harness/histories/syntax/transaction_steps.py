@@ -7,17 +7,16 @@ Elle, elle-cli and adya write a transaction as a list of micro-operations, such 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
 from typing import TypeGuard
 
 from harness.core.transactions import APPEND, DELETE, INIT, INSERT, READ, SELECT, TXN, WRITE, Step
 from harness.core.values import Record, Value, show
+from harness.histories.assemble import EventError
 from harness.histories.entry import Entry
-from harness.histories.times import EventError
 
 NO_PROCESS = "\0"
-"""The process of an event that has none in the file. :func:`with_own_processes` replaces it."""
+"""The process of an event that has none in the file. A guess replaces it."""
 
 _KINDS = {"read": READ, "write": WRITE} | {
     kind: kind for kind in (READ, WRITE, APPEND, INSERT, DELETE, SELECT)
@@ -77,83 +76,24 @@ class Omissions:
         return process, f
 
 
-def has_only_completions(events: Sequence[Entry]) -> bool:
-    """Whether these are transactions without their calls, which Elle allows."""
-    called = any(it.type == "invoke" and it.process != "nemesis" for it in events)
-    return not called and any(is_transaction(it.value) for it in events)
-
-
-def with_calls(completions: Sequence[Entry]) -> Iterator[Entry]:
-    """Puts a call directly before each completion. The call gets the index of the completion.
-
-    Raises:
-        EventError: a transaction that may have committed has no steps.
-    """
-    functions = {INIT} | {it.f for it in completions if is_transaction(it.value)}
-    indexes = [it.index for it in completions if it.index is not None and it.index >= 0]
-    if len({*indexes}) < len(completions):
-        indexes = [*range(len(completions))]
-    unused = max(indexes) + 1
-    for place, (event, index) in enumerate(zip(completions, indexes, strict=True)):
-        if event.f not in functions or event.process == "nemesis":
-            continue
-        if isinstance(event.value, tuple | Record):
-            yield replace(event, type="invoke", index=index, time=2 * place)
-            yield event.numbered(unused + place, 2 * place + 1)
-        elif event.type != "fail":
-            raise EventError(place, "this transaction has neither steps nor a call. Add its steps")
-
-
-def with_own_processes(events: list[Entry], warnings: list[str]) -> list[Entry]:
-    """Gives each transaction without a process a new one.
-
-    Raises:
-        EventError: such transactions overlap, so their completions cannot be told apart.
-    """
-    places = [place for place, event in enumerate(events) if event.process == NO_PROCESS]
-    if not places:
-        return events
-    first = max((it.process for it in events if isinstance(it.process, int)), default=-1) + 1
-    numbered = [*events]
-    for count, place in enumerate(places):
-        if (events[place].type == "invoke") == bool(count % 2):
-            words = "without processes, each call must be followed by its completion"
-            raise EventError(place, f"{words}. Add the field `process`")
-        numbered[place] = replace(events[place], process=first + count // 2)
-    warnings.append("transactions have no process: each counts as the only one of its client")
-    return numbered
-
-
-def with_plain_steps(events: list[Entry], warnings: list[str]) -> list[Entry]:
-    """The events with the steps that the checkers read, if this is a history of transactions.
+def convert_steps(events: Sequence[Entry]) -> None:
+    """Gives the events of transactions the steps that the checkers read.
 
     Raises:
         EventError: a step is unknown or incomplete.
     """
-    calls = [event for event in events if event.type == "invoke"]
-    if not any(is_transaction(call.value) for call in calls):
-        return events
-    used = {it.f for it in calls if it.value is not None}
-    used |= {it.f for it in events if it.f not in used and is_transaction(it.value)}
-    if others := sorted({it.f for it in calls} - used):
-        warnings.append(f"these functions have no steps and are not judged: {', '.join(others)}")
-    keys = _KeysByName(calls)
-    plain = []
-    for place, event in enumerate(events):
-        if event.f not in used:
-            continue
-        value, judged = event.value, event.type in ("invoke", "ok")
+    keys = _KeysByName([it.value for it in events if it.type == "invoke"])
+    for event in events:
+        value = event.value
         try:
             if event.f == INIT and isinstance(value, Record):
-                value = tuple((WRITE, *row) for row in _rows(value, keys))
-            elif judged and isinstance(value, tuple):
-                value = tuple([_step(item, keys) for item in value])
+                event.value = tuple((WRITE, *row) for row in _rows(value, keys))
+            elif event.type in ("invoke", "ok") and isinstance(value, tuple):
+                event.value = tuple([_step(item, keys) for item in value])
             elif event.type == "invoke" and value is not None:
                 raise ValueError(f"expected the steps of a transaction, found {show(value):.40}")
         except ValueError as error:
-            raise EventError(place, str(error)) from None
-        plain.append(event.with_value(value))
-    return plain
+            raise EventError(event, str(error)) from None
 
 
 class _KeysByName(dict[str, Value]):
@@ -162,14 +102,14 @@ class _KeysByName(dict[str, Value]):
     The names in a :class:`Record` are texts, although the steps may have numbers as keys.
     """
 
-    def __init__(self, calls: Sequence[Entry]) -> None:
+    def __init__(self, calls: Sequence[Value]) -> None:
         self._calls = calls
 
     def __missing__(self, name: str) -> Value:
         # Most histories have no maps, so the steps are searched only when a name is needed.
         calls, self._calls = self._calls, ()
         for call in calls:
-            for item in call.value if isinstance(call.value, tuple) else ():
+            for item in call if isinstance(call, tuple) else ():
                 match item:
                     case (str(kind), key, *_) if _KINDS.get(kind) != SELECT:
                         self[key if isinstance(key, str) else show(key)] = key

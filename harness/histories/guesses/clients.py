@@ -1,0 +1,86 @@
+"""Which events belong to clients, and the numbers of events and processes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+
+from harness.core.operations import FIRST_FINAL
+from harness.histories.entry import Entry
+from harness.histories.reading import Assumption, Reading
+
+CALLS_AGAIN = "calls-again"
+
+
+def without_nemesis(reading: Reading) -> Iterator[Assumption]:
+    """Leaves out the process ``nemesis``, and ``info`` events whose function no client calls.
+
+    If an index is missing or repeated, the index of each event is its place in the file.
+    """
+    called = {it.f for it in reading.events if it.type == "invoke" and it.process != "nemesis"}
+    kept = {
+        place: it
+        for place, it in enumerate(reading.events)
+        if it.process != "nemesis" and (it.type != "info" or it.f in called)
+    }
+    reading.events = [*kept.values()]
+    own = {it.index for it in reading.events}
+    if len(own) == len(kept) and all(index is not None and index >= 0 for index in own):
+        return
+    for place, event in kept.items():
+        event.index = place
+    if own - {None, -1}:
+        words = "the index of some events is missing or repeated: events are numbered by place"
+        yield Assumption("renumbered", words)
+
+
+def continued_processes(reading: Reading) -> Iterator[Assumption]:
+    """A call with an unknown outcome may still take effect after its process has called again."""
+    unknown: dict[int | str, Entry] = {}
+    again = []
+    for call, end in reading.pairs:
+        if before := unknown.pop(call.process, None):
+            again.append((call.process, call.index, before.f, before.index))
+        if end.type == "info":
+            unknown[call.process] = call
+    if again:
+        yield calls_again(*again[0], len(again))
+
+
+def calls_again(
+    process: object, index: int | None, f: str, before: int | None, count: int
+) -> Assumption:
+    """The assumption about ``count`` calls after an unknown outcome. It names the first of them."""
+    more = f" ({count - 1} more calls like this)" if count > 1 else ""
+    return Assumption(
+        CALLS_AGAIN,
+        f"process {process} calls again (event {index}) while the outcome of its "
+        f"{f} (event {before}) is unknown, so that may still take effect{more}",
+    )
+
+
+def numbered_processes(reading: Reading) -> list[Assumption]:
+    """Gives each process that calls a number."""
+    reading.processes, assumed = process_numbers(call.process for call, _ in reading.pairs)
+    return assumed
+
+
+def process_numbers(
+    calling: Iterable[int | str], below: float = FIRST_FINAL
+) -> tuple[dict[int | str, int], list[Assumption]]:
+    """Gives each process a number.
+
+    Numbers less than ``below`` stay as they are. Names and larger numbers are replaced by the next
+    free numbers. The default of ``below`` is :data:`FIRST_FINAL`, because the harness reserves the
+    numbers from there on for final reads.
+    """
+    processes = dict.fromkeys(calling)
+    numbers = {it: it for it in processes if isinstance(it, int) and it < below}
+    first = max(numbers.values(), default=-1) + 1
+    others = [it for it in processes if it not in numbers]
+    given = {name: number for number, name in enumerate(others, first)}
+    names = ", ".join(f"{name} is {number}" for name, number in islice(given.items(), 10))
+    kind = "names" if others and isinstance(others[0], str) else "large numbers"
+    words = f"processes with {kind} are numbered: {names}{', …' if len(given) > 10 else ''}"
+    assumed = Assumption("process-numbers", words, depends_only_on_forms=True)
+    return numbers | given, [assumed] if given else []

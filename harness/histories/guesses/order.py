@@ -1,0 +1,119 @@
+"""All guesses, in the order in which they are made.
+
+A guess changes a :class:`Reading`, and returns the assumptions that it has made.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from dataclasses import replace
+from typing import Literal, TypeAlias
+
+from harness.core.operations import History
+from harness.histories.assemble import assemble, pair
+from harness.histories.guesses import (
+    answers,
+    clients,
+    doubts,
+    drains,
+    fences,
+    function_names,
+    nesting,
+    numbers,
+    other_fields,
+    outcomes,
+    records,
+    spellings,
+    ties,
+    times,
+    transactions,
+    versions,
+)
+from harness.histories.reading import Assumption, Reading, Recorded
+
+Stage: TypeAlias = Literal["events", "pairs", "operations", "names", "values", "numbers", "steps"]
+
+GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None]]] = {
+    "events": (
+        records.numbered_functions,
+        records.arguments_of_reads,
+        records.expected_values,
+        answers.unstated_outcomes,
+        records.missing_ends,
+        records.unclear_versions,
+        times.nanoseconds,
+        records.coarse_times,
+        records.overlaps,
+        transactions.missing_calls,
+        versions.indexes_as_versions,
+        clients.without_nemesis,
+        outcomes.failed_reads,
+        drains.itemised_drains,
+        transactions.missing_processes,
+        transactions.steps,
+    ),
+    "pairs": (
+        doubts.usual_meanings,
+        nesting.refuse_whole_maps,
+        nesting.nested_values,
+        clients.numbered_processes,
+        clients.continued_processes,
+        outcomes.errors,
+        versions.conditional_writes,
+        outcomes.sums,
+        outcomes.meaningless_values,
+        fences.token_fields,
+        times.order,
+        ties.order_of_lines,
+        transactions.all_overlap,
+    ),
+    "operations": (
+        drains.single_dequeues,
+        fences.locks,
+        versions.clear_versions,
+        ties.order_of_clients,
+        other_fields.keys_in_other_fields,
+    ),
+    # These stages depend on the model, so the caller that knows it chooses among them.
+    "names": (function_names.known_functions,),
+    "values": (spellings.plain_results, numbers.cells, numbers.different_keys),
+    "numbers": (numbers.equal_numbers,),
+    "steps": (numbers.equal_steps,),
+}
+
+
+def interpret(reading: Reading) -> None:
+    """Makes the history of the events that the syntax has found.
+
+    Raises:
+        EventError: the events contradict each other, or no model can judge their values.
+    """
+    if reading.history.sessions_only:  # These formats have pairs with a fixed meaning.
+        reading.assumptions += clients.numbered_processes(reading)
+    else:
+        _guess(reading, "events")
+        reading.pairs = pair(reading.events)
+        _guess(reading, "pairs")
+    if (untied := reading.history.untied) is not None:
+        reading.change(untied=_finished(replace(reading, history=untied, assumptions=[])))
+    reading.change(operations=assemble(reading.pairs, reading.processes))
+    reading.history = _finished(reading)
+
+
+def for_model(recorded: Recorded, *stages: Stage, functions: Set[str] | None = None) -> Recorded:
+    """Makes guesses that depend on the model. ``functions`` are its functions, if it is known."""
+    name = recorded.format.partition(":")[0]
+    reading = Reading(name, history=recorded.history, functions=functions)
+    for stage in stages:
+        _guess(reading, stage)
+    return replace(recorded, history=reading.history).assuming(*reading.assumptions)
+
+
+def _finished(reading: Reading) -> History:
+    _guess(reading, "operations")
+    return replace(reading.history, operations=tuple(reading.history.operations))
+
+
+def _guess(reading: Reading, stage: Stage) -> None:
+    for guess in GUESSES[stage]:
+        reading.assumptions += guess(reading) or ()

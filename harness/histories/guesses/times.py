@@ -1,0 +1,133 @@
+"""Turns the times of other tools into nanoseconds, and chooses what orders the events."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from operator import ge, gt
+
+from harness.histories.assemble import Event, EventError, check_order
+from harness.histories.reading import Assumption, Reading
+
+_UNITS = (("seconds", 10**9), ("milliseconds", 10**6), ("microseconds", 10**3), ("nanoseconds", 1))
+"""Units of time, with the nanoseconds in each."""
+_SINCE_1970_S = (1_000_000_000, 4_000_000_000)
+"""The years 2001 to 2096, in seconds since 1970.
+
+Times outside this range count from another instant, such as the boot of the host.
+"""
+_DAY_S = 86_400
+_MOST_NS = 2**62
+_ISO = re.compile(r"(.*\d\d:\d\d:\d\d)(?:[.,](\d{1,9})\d*)?(.*)", re.DOTALL)
+_DECIMAL = re.compile(r"\d{1,19}(?:\.\d+)?", re.ASCII)
+_1970 = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+GO_BACK = {
+    what: Assumption(
+        "one-clock", f"the {what} of events go back: events are sorted as if they had one clock"
+    )
+    for what in ("times", "indexes")
+}
+"""Such a file was probably joined from the files of several clients."""
+
+
+def order(reading: Reading) -> list[Assumption]:
+    """Without usable times, the indexes of the events or their places stand for the times."""
+    events = reading.events
+    timed, assumed = usable_times(events)
+    if timed and (reading.records or any(it.time != events[0].time for it in events)):
+        return assumed
+    reading.change(timed=False)
+    indexes = [it.index or 0 for it in events]
+    unsorted = any(map(ge, indexes, indexes[1:]))
+    for place, event in enumerate(events):
+        event.time = event.index if unsorted else place
+    if unsorted:
+        check_order(events, "indexes")
+        assumed.append(GO_BACK["indexes"])
+    return assumed
+
+
+def usable_times(events: Sequence[Event]) -> tuple[bool, list[Assumption]]:
+    """Whether the times can order the events.
+
+    Raises:
+        EventError: neither the times nor the lines can.
+    """
+    known = [it.time for it in events if it.time is not None]
+    if any(map(gt, known, known[1:])):
+        check_order(events, "times")
+        return True, [GO_BACK["times"]]
+    if 0 < len(known) < len(events):
+        words = "some events have no time: the order of the lines counts"
+        return False, [Assumption("missing-times", words)]
+    return len(known) == len(events), []
+
+
+def nanoseconds(reading: Reading) -> Iterator[Assumption]:
+    """Converts the times to nanoseconds. Whole numbers of Jepsen are nanoseconds already.
+
+    Texts are read as ISO 8601. The unit of numbers is guessed. If there is a unit in which all of
+    them lie between 2001 and 2096 and within one day, they are times since 1970 in this unit.
+    Otherwise they count from another instant: in nanoseconds if all are whole numbers, in seconds
+    if not.
+
+    Raises:
+        EventError: this is not a time, or the file has both texts and numbers.
+    """
+    times = [it.time for it in reading.events]
+    if not reading.hand_made and {*map(type, times)} <= {int, type(None)}:
+        return
+    times = [_number(time) if isinstance(time, str) else time for time in times]
+    numbers = [time for time in times if isinstance(time, int | float)]
+    scale, unit = unit_of(numbers)
+    for entry, time in zip(reading.events, times, strict=True):
+        match time:
+            case None:
+                instant = None
+            case int() | float() if abs(time) * scale < _MOST_NS:
+                instant = round(time * scale)
+            case str() if not numbers and (instant := _iso(time)) is not None:
+                pass
+            case _:
+                words = "a number" if numbers else "a number or an ISO 8601 text"
+                raise EventError(entry, f"expected {words} as time, found {time!r}"[:200])
+        entry.time = instant
+    if numbers and reading.history.timed:
+        yield unit
+
+
+def _number(time: str) -> object:
+    """The number in a text such as ``"0.25"``. The text itself if it is not a number."""
+    if _DECIMAL.fullmatch(time):
+        return float(time) if "." in time else int(time)
+    return time
+
+
+def unit_of(numbers: Sequence[int | float]) -> tuple[int, Assumption]:
+    """Guesses the unit of times. Returns its length in nanoseconds."""
+    name, scale = _UNITS[0 if float in map(type, numbers) else -1]
+    first, last = min(numbers, default=0), max(numbers, default=0)
+    low, high = _SINCE_1970_S
+    for unit, length in _UNITS:
+        in_second = 10**9 // length
+        if low * in_second <= first <= high * in_second and last - first <= _DAY_S * in_second:
+            name, scale = f"{unit} since 1970", length
+    return scale, Assumption("time-unit", f"times are taken as {name}", depends_only_on_forms=True)
+
+
+def _iso(time: str) -> int | None:
+    found = _ISO.fullmatch(time)
+    if found is None:
+        return None
+    seconds, fraction, zone = found.groups()
+    try:
+        moment = datetime.fromisoformat(seconds + zone)
+    except ValueError:
+        return None
+    if moment.tzinfo is None:
+        moment = moment.replace(tzinfo=UTC)
+    whole = (moment - _1970).total_seconds()
+    return int(whole) * 10**9 + int((fraction or "0").ljust(9, "0"))

@@ -1,0 +1,134 @@
+"""The state of a file while it is read, and the record of what is assumed about it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+from harness.core.operations import History, Operation
+from harness.histories.entry import Answer, Entry
+from harness.histories.jsonl import Header
+from harness.histories.source import Text
+
+CUT_OFF = "cut-off"
+
+
+class Doubt(NamedTuple):
+    """Another reading of a file. A violation is certain only if every reading has one.
+
+    Attributes:
+        assumption: the end of the sentence "There is a violation only if".
+        advice: what the user can do, as a sentence.
+        otherwise: the history if the assumption is wrong. None if it is unknown.
+        unlikely: whether the other reading counts only if it passes.
+        model: the model for the other reading, if it needs another one.
+    """
+
+    assumption: str
+    advice: str
+    otherwise: History | None
+    unlikely: bool = False
+    model: str | None = None
+
+
+class Doubted(NamedTuple):
+    """A history with a violation, its text, and a function that reads a changed text."""
+
+    history: History
+    text: Text
+    read: Callable[[str], History]
+
+    def having(self, operations: Sequence[Operation]) -> History:
+        """The history with other operations."""
+        return replace(self.history, operations=operations)
+
+
+class Assumption(NamedTuple):
+    """Something that a verdict relies on, although the file does not state it.
+
+    Attributes:
+        id: the name by which code and tests recognise it.
+        text: the warning. Empty if the assumption matters only after a violation.
+        other_reading: what the file may mean if the assumption is wrong. It is called only after a
+            violation, because it may read the file again.
+        depends_only_on_forms: whether a sample with one operation of each form leads to the same
+            assumption as the whole file. Then the compiled core can read the file.
+    """
+
+    id: str
+    text: str = ""
+    other_reading: Callable[[Doubted], Iterable[Doubt]] | None = None
+    depends_only_on_forms: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Recorded:
+    """A history with its format. ``header`` has default values for formats without a header.
+
+    ``doubts`` returns the other possible readings of the file. They and the warnings of the history
+    come from ``assumptions``.
+    """
+
+    format: str
+    header: Header
+    history: History
+    doubts: Callable[[], Iterable[Doubt]] = field(default=tuple, repr=False, compare=False)
+    assumptions: tuple[Assumption, ...] = field(default=(), repr=False, compare=False)
+
+    def assuming(self, *more: Assumption) -> Recorded:
+        """A copy with further assumptions and their warnings."""
+        warnings = (*self.history.warnings, *(it.text for it in more if it.text))
+        history = replace(self.history, warnings=warnings)
+        return replace(self, history=history, assumptions=(*self.assumptions, *more))
+
+
+@dataclass(slots=True)
+class Reading:
+    """A file on its way to a history. Its syntax gives the events, and the guesses change them.
+
+    Attributes:
+        text: what the offsets of the events refer to.
+        keyed: whether values are ``[key value]``. None if the user has not said it.
+        functions: those of the model, once it is known.
+        answers: the completions that state no outcome.
+        records: the same, but empty unless the file has one record for each operation.
+        numbered: whether the order of lines with equal times is reliable.
+        pairs: each call with its completion.
+        processes: the number of each process.
+    """
+
+    format: str
+    text: Text = field(default=Text("", ""))
+    history: History = field(default_factory=lambda: History(()))
+    keyed: bool | None = None
+    functions: Set[str] | None = None
+    events: list[Entry] = field(default_factory=list)
+    answers: Sequence[Answer] = ()
+    records: Sequence[Answer] = ()
+    numbered: bool = True
+    pairs: Sequence[tuple[Entry, Entry]] = ()
+    processes: Mapping[int | str, int] = field(default_factory=dict)
+    assumptions: list[Assumption] = field(default_factory=list)
+
+    @property
+    def hand_made(self) -> bool:
+        """Whether people's own scripts write this format."""
+        return self.format in ("json", "csv")
+
+    def change(self, **fields: Any) -> None:
+        """Replaces fields of the history."""
+        self.history = replace(self.history, **fields)
+
+    def assume(self, id: str, text: str) -> None:
+        """Adds an assumption about the syntax."""
+        self.assumptions.append(Assumption(id, text))
+
+    def cut_off(self, at: int) -> None:
+        """Assumes that the events before an offset are the whole history."""
+        words = f"the file is cut off in line {self.text.line(at)}: the events before it were read"
+        self.assume(CUT_OFF, words)
+
+    def assumes(self, id: str) -> bool:
+        """Whether the assumption with this id was made."""
+        return any(it.id == id for it in self.assumptions)
