@@ -16,6 +16,7 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, BinaryIO, Literal, NamedTuple, TypeAlias
 
@@ -23,6 +24,7 @@ from harness.core.columns import Columns, having, of_file
 from harness.core.errors import FormatError
 from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
+from harness.core.transactions import INIT, TXN
 from harness.histories.entry import process_of
 from harness.histories.field_names import other_fields, unusual_fields, version_names
 from harness.histories.guesses.clients import CALLS_AGAIN, calls_again
@@ -34,6 +36,7 @@ from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import Assumption, Recorded
 from harness.histories.syntax.encodings import ESCAPED_ACCENT
+from harness.histories.syntax.transaction_steps import is_transaction
 
 if TYPE_CHECKING:
     from quorum_harness_native import Recording
@@ -106,6 +109,9 @@ def _like_sample(
     rows, tied_rows, order, repeats = found
     if own and order == "untimed" and recording.has_nemesis:
         return None  # Its events count in the places of the others.
+    single = ((it.call.value, it.result) for it in forms if it.call.f not in (TXN, INIT))
+    if rows.has_transactions and any(map(is_transaction, chain(*single))):
+        return None  # The core cannot compare values that only look like steps.
     history = History(of_file(rows, list if own else tuple), timed=order != "untimed")
     if tied_rows is not None and syntax == "json" and recording.lacks_index:
         history = replace(history, untied=History(of_file(tied_rows, tuple)))

@@ -52,9 +52,9 @@ class Entry:
     version: Value = None
     condition: Value = None
     others: tuple[tuple[str, Value], ...] = ()
+    # Only the project's own format has these two. They let all formats share the assembly.
     of: None = None
     position: None = None
-    """Only the project's own format has ``of`` and ``position``."""
 
 
 class Answer(NamedTuple):

@@ -185,3 +185,11 @@ def test_the_core_knows_whether_equal_lines_may_be_one_operation(tmp_path):
             assert found.repeats == bool(wanted), seed
             seen.add((found.repeats, len({*lines}) < len(lines)))
     assert seen == {(False, False), (False, True), (True, True)}
+
+
+def test_python_reads_a_register_whose_value_looks_like_steps(tmp_path):
+    (path := tmp_path / "history").write_text(
+        '{"format": "quorum-harness-history"}\n{"process": 0, "type": "invoke", "f": "read"}\n'
+        '{"process": 0, "type": "ok", "f": "read", "value": [["r", "x", 0]]}\n'
+    )
+    assert not compare(path)
