@@ -100,7 +100,7 @@ def test_ends_after_sigterm(agent: RunningAgent) -> None:
 
 def test_the_code_for_other_machines_has_the_syntax_of_python_3_9() -> None:
     for path in Path(CODE, "harness/agent").rglob("*.py"):
-        if path.stem not in ("disk", "fuse"):
+        if path.stem not in ("in_memory", "fuse"):
             ast.parse(path.read_text(), path.name, feature_version=(3, 9))
 
 

@@ -89,8 +89,6 @@ def test_keys_that_expire(form, field, last, outcome, ending):
     assert ending(form(table)).outcome is outcome
 
 
-
-
 @pytest.mark.parametrize("log", [False, True])
 @pytest.mark.parametrize(
     ("reads", "outcome"),

@@ -32,7 +32,8 @@ def test_every_bug_has_its_place_in_the_sources() -> None:
         places = [
             path.name
             for path in SOURCES.rglob("*.py")
-            if not path.name.startswith(("bugs.", "sql_"))  # SQL drivers have an autocommit.
+            if path.name != "bugs.py"
+            and path.parent.name != "sql"  # SQL drivers have an autocommit.
             and f'"{bug.name}"' in path.read_text()
         ]
         # dirty-read needs two: the leader answers alone, and shows uncommitted entries.
