@@ -1,6 +1,8 @@
-# `make run` ends with a verdict, `make test` runs the tests. Both install everything they need.
+# `make run` ends with a verdict, `make test` runs the quick tests. Both install everything they need.
 
-PYTHON ?= $(shell command -v python3.11 || command -v python3)
+# A distribution's Python comes first, because it is faster than a default build, as of pyenv.
+PYTHON ?= $(shell /usr/bin/python3.11 -c 'import ensurepip, sys; print(sys.executable)' \
+    2>/dev/null || command -v python3.11 || command -v python3)
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 ARGS   ?=
@@ -11,7 +13,7 @@ PYTEST := $(BIN)/pytest --numprocesses 3 --dist loadscope --no-loadscope-reorder
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-systems test-remote soak-remote museum isolation clean soak native wheel
+.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation clean soak native wheel
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -19,9 +21,16 @@ run: $(VENV)/.installed
 # The linters use one process, so they run beside the tests.
 test: $(VENV)/.installed-dev
 	$(MAKE) --no-print-directory --jobs 2 lint tests
+	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-systems, test-remote, soak."
 
+SLOW  := (slow or docker or netns or browser)
+OTHER := (soak or systems or remote)
 tests: $(VENV)/.installed-dev
-	$(PYTEST) $(ARGS)
+	$(PYTEST) -m 'not $(SLOW) and not $(OTHER)' $(ARGS)
+
+# Tests on real nodes and in a browser, and those that make many runs or examples.
+test-slow: $(VENV)/.installed-dev
+	$(PYTEST) -m '$(SLOW) and not $(OTHER)' $(ARGS)
 
 # Tests with third-party servers and drivers on real nodes.
 test-systems: $(VENV)/.installed-dev

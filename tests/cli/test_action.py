@@ -18,6 +18,8 @@ from tests.cli.github import GitHub, Job
 from tests.conftest import unavailable
 from tests.unit.test_docs import blocks
 
+pytestmark = pytest.mark.slow
+
 SIMULATED = '[target]\nnodes = 3\n[run]\nruntime = "sim"\ntime-limit = "4s"\n'
 BROKEN = """
 [target]

@@ -31,6 +31,8 @@ from tests.cli.commands import (
     until,
 )
 
+pytestmark = pytest.mark.slow
+
 TARGET = """
 from dataclasses import replace
 from harness.target.adapters.raft import RaftTarget

@@ -28,6 +28,8 @@ from harness.store.run import save_judgement
 from tests.cli.commands import command, environment, install, start
 from tests.property.samples import register_events
 
+pytestmark = pytest.mark.slow
+
 
 def history(path: Path, events: Iterable[Event], model: str | None = None) -> Path:
     writer = HistoryWriter(path, Header(model=model, nodes=("n1", "n2", "n3")))

@@ -29,6 +29,8 @@ from harness.runs.search.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
 
+pytestmark = pytest.mark.slow
+
 LIGHT = RunSpec(runtime="sim", nodes=3, rate=20.0, concurrency=6, time_limit_s=6.0, seed=1)
 STALE = replace(
     LIGHT, nemeses=("partition:leader",), intensity="brutal", bugs=("local-read-leader",)

@@ -16,6 +16,8 @@ from harness.runs.plan.config import with_file
 from tests.cli.commands import environment
 from tests.cli.commands import harness as command
 
+pytestmark = pytest.mark.slow
+
 SHORT = {"runtime": "sim", "nodes": 3, "time_limit": 4, "seed": 1}
 
 

@@ -14,6 +14,8 @@ from harness.store import digest, load_run
 from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, last_json, start, until
 
+pytestmark = pytest.mark.slow
+
 QUICK = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "8")
 ZOO = ("zoo", "--mix", "faults", "--seeds", "900")
 STALE = (*QUICK, "--nemesis", "partition:leader", "--bug", "local-read-leader")

@@ -30,6 +30,8 @@ from harness.runs.plan.system import System
 from harness.runs.search.swarm import swarm
 from tests.cli import commands
 
+pytestmark = pytest.mark.slow
+
 CLIENT = """
 STORE = {}
 

@@ -13,6 +13,8 @@ import pytest
 from harness.store import load_run
 from tests.cli.commands import command, harness, install, until
 
+pytestmark = pytest.mark.slow
+
 TICKETS = """
 import os
 

@@ -15,6 +15,8 @@ import pytest
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, need, start
 
+pytestmark = pytest.mark.slow
+
 STALE = (
     *("run", "--runtime", "sim", "--nemesis", "partition:leader", "--intensity", "brutal"),
     *("--time-limit", "6", "--bug", "local-read-leader", "--seed", "2"),

@@ -15,6 +15,8 @@ from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
 
+pytestmark = pytest.mark.slow
+
 NODES = Path(__file__).with_name("nodes")
 BROADCAST, LIN_KV, UNIQUE_IDS = (
     str(NODES / name) for name in ("broadcast.py", "lin_kv.js", "unique_ids.sh")

@@ -21,6 +21,8 @@ from harness.core.operations import History, Operation, Outcome
 from harness.core.verdict import Verdict
 from tests.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, judge
 
+pytestmark = pytest.mark.slow
+
 AllStates = Callable[[Sequence[Operation]], Iterable[State]]
 """A function that returns all initial states that could change the verdict on a history."""
 

@@ -19,6 +19,8 @@ from tests.property.test_dialects import DIALECTS, Dialect, write_events
 from tests.property.test_formats_damage import damage
 from tests.unit.store.kinds import KINDS, ops
 
+pytestmark = pytest.mark.slow
+
 
 def read(content: str) -> str:
     try:

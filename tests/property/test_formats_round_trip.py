@@ -9,6 +9,7 @@ import random
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -18,6 +19,8 @@ from harness.store import Header, HistoryWriter, read_history
 from tests.edn_writer import to_edn
 from tests.pairing import pair
 from tests.property.samples import register_events
+
+pytestmark = pytest.mark.slow
 
 VALUES: st.SearchStrategy[Value] = st.recursive(
     st.none()

@@ -32,6 +32,8 @@ from tests.datadriven.test_transcripts import SCRIPTS, rewritten
 from tests.datadriven.world import Invariants, World
 from tests.property.test_raft import DECISIONS, drawn
 
+pytestmark = pytest.mark.slow
+
 NAMES = tuple(check.name for check in INVARIANTS)
 
 

@@ -26,6 +26,8 @@ from tests.fuzz_checker import (
     undeclared,
 )
 
+pytestmark = pytest.mark.slow
+
 ALL = [*SUBJECTS.values(), *EXTRA]
 NAMES = [f"{number}-{subject.model}" for number, subject in enumerate(ALL)]
 

@@ -39,6 +39,8 @@ from tests.property.test_raft import drawn
 from tests.unit.check.lines import BOOTS, GOOD, NODES, Line, boot, commit, durable, role, without
 from tests.unit.check.make import write_traces
 
+pytestmark = pytest.mark.slow
+
 DAY = 24 * 3600 * SECOND
 
 

@@ -29,6 +29,8 @@ from harness.core.protocols import Limits
 from tests.fuzz_checker import SUBJECTS, UNIQUE, random_history
 from tests.toolchain import need_native
 
+pytestmark = pytest.mark.slow
+
 
 def random_trial(seed: int, name: str, size: int = 16) -> History:
     return random_history(

@@ -23,6 +23,8 @@ from harness.core.verdict import Verdict
 from tests.fuzz_checker import EXTRA, SUBJECTS, CallGenerator, arbitrary, undeclared
 from tests.pairing import pair
 
+pytestmark = pytest.mark.slow
+
 ALL = [*SUBJECTS.values(), *EXTRA]
 NAMES = [f"{number}-{subject.model}" for number, subject in enumerate(ALL)]
 

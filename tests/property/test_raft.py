@@ -18,6 +18,8 @@ from harness.target.raft.ready import Save
 from tests.datadriven.chaos import Chaos
 from tests.datadriven.world import Breach
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 DECISIONS = st.lists(st.integers(0, 1 << 24), min_size=100, max_size=600)
 

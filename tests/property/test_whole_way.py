@@ -54,6 +54,8 @@ from tests.edn_writer import to_edn
 from tests.faulty_histories import WITHOUT_MODEL
 from tests.unit.reports import records
 
+pytestmark = pytest.mark.slow
+
 CASES, SEED = int(os.environ.get("CASES", "200")), os.environ.get("SEED", "0")
 SHARES = dict.fromkeys((*MODELS, *WITHOUT_MODEL), 1) | dict.fromkeys(TRANSACTION_MODELS, 5)
 """Transactions get more cases, because they have more kinds of anomalies."""

@@ -35,6 +35,8 @@ from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
 
+pytestmark = pytest.mark.slow
+
 NODES = ("n1", "n2", "n3", "n4", "n5")
 Make = Callable[[Any, WorkloadOptions], Workload]
 WITH_READS: tuple[Make, ...] = (Register, GrowSet, Counter, Append, CasRegister)

@@ -22,6 +22,8 @@ from harness.runs.search import shrink as search
 from harness.runs.search.smallest import Smallest
 from harness.store import digest, load_run
 
+pytestmark = pytest.mark.slow
+
 STALE = {"bug": "local-read-leader", "time_limit": 10, "keep_going": True}
 
 

@@ -25,6 +25,8 @@ from harness.target.requests import Pending
 from harness.target.state_machine import Result, StateMachine
 from harness.target.storage import Storage
 
+pytestmark = pytest.mark.slow
+
 
 def failed(
     folder: Path, bug: str, nemesis: str, workload: str, seed: int, *options: str

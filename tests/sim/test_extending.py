@@ -7,7 +7,11 @@ import re
 import textwrap
 from pathlib import Path
 
+import pytest
+
 from tests.cli.commands import ROOT, harness_process
+
+pytestmark = pytest.mark.slow
 
 PAGE = (ROOT / "docs" / "extending.md").read_text()
 

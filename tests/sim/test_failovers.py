@@ -16,6 +16,8 @@ from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 
+pytestmark = pytest.mark.slow
+
 SLOW = (5000, 6000)
 
 

@@ -23,6 +23,8 @@ from harness.runs.search.guided import GuidedSearch
 from harness.suites.campaign import Coverage, RunSummary
 from tests.cli.commands import harness, last_json
 
+pytestmark = pytest.mark.slow
+
 NEMESES = ("clock", "corrupt", "disk", "duplicate", "kill", "loss", "membership", "partition")
 SPEC = RunSpec(runtime="sim", nemeses=NEMESES, time_limit_s=8, seed=1)
 SMALL = replace(SPEC, nodes=3, rate=20, time_limit_s=5)

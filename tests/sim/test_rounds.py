@@ -29,6 +29,8 @@ from harness.target.raft.ready import Config
 from harness.target.storage import Storage
 from tests.sim.net import MS, Net
 
+pytestmark = pytest.mark.slow
+
 SPEC = RunSpec(
     runtime="sim",
     nodes=3,

@@ -19,6 +19,8 @@ from harness.hypothesis.shrinking import shrink
 from harness.runs.plan.prepare import prepare
 from harness.store import load_run
 
+pytestmark = pytest.mark.slow
+
 RAFT: dict[str, Any] = {"target": "raft", "runtime": "sim", "nodes": 3, "seed": 1}
 FEW = settings(REAL_NODES, max_examples=2, database=None, derandomize=True)
 

@@ -19,6 +19,8 @@ from harness.runs.search.needed_faults import with_needed_faults
 from harness.runs.search.shrink import Trials, first_failure, signature_of
 from harness.runs.series.job import found_by
 
+pytestmark = pytest.mark.slow
+
 RU, RC, RR, SI = "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation"
 SERIAL, SESSION, STRICT = "serializable", "strong-session-serializable", "strict-serializable"
 WORKLOADS = ("list-append", "rw-register", "closed-predicate")
