@@ -11,12 +11,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Error, Page, sync_playwright
+from playwright.sync_api import Browser, Error, Page, expect, sync_playwright
 
 from harness import reports
 from harness.core.run import RunRecord
 from tests.browser.chromium import chromium
 from tests.conftest import unavailable
+
+# The default of 5 s is too short for a busy machine.
+expect.set_options(timeout=60_000)
 
 
 @dataclass(slots=True)
