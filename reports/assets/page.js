@@ -20,16 +20,16 @@ const zoom = {
   },
 };
 
-// Shows a jump of the probability, with as much time before and after it.
-function showJump(button) {
-  const from = +button.dataset.from, to = +button.dataset.to, room = Math.max(0.005, to - from);
+// Shows a period, with as much time before and after it, but at least `least`.
+function zoomAround(from, to, least) {
+  const room = Math.max(least, to - from);
   zoomTo(from - room, to + room);
 }
 
 const THEMES = ['auto', 'light', 'dark'];
 let theme = 0;
-function setTheme(number) {
-  theme = number;
+function nextTheme() {
+  theme = (theme + 1) % THEMES.length;
   if (theme) page.dataset.theme = THEMES[theme]; else delete page.dataset.theme;
   element('theme').textContent = 'Theme: ' + THEMES[theme];
   redraw();
@@ -51,6 +51,9 @@ async function copy(button) {
 const PAGE = 25;
 const COLUMNS = ['start', 'end', 'process', 'node', 'f', 'key', 'value', 'outcome'];
 
+const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+const newButton = (textContent, onclick, more) => create('button', { type: 'button', textContent, onclick, ...more });
+
 class Table {
   constructor(rows) {
     this.rows = rows;
@@ -58,11 +61,7 @@ class Table {
     this.direction = 1;
     this.body = document.querySelector('#table tbody');
     document.querySelectorAll('#table thead th').forEach((head, column) => {
-      const button = document.createElement('button');
-      button.type = 'button';
-      button.textContent = head.textContent;
-      button.addEventListener('click', () => this.sort(column));
-      head.replaceChildren(button);
+      head.replaceChildren(newButton(head.textContent, () => this.sort(column)));
     });
     element('search').addEventListener('input', () => this.search());
     element('earlier').addEventListener('click', () => this.turn(-PAGE));
@@ -87,10 +86,8 @@ class Table {
     const wanted = element('search').value.toLowerCase().split(/\s+/).filter(Boolean);
     const rows = this.rows;
     if (wanted.length) this.words ??= rows.start.map((_, row) => this.tokens(row));
-    this.found = [];
-    for (let row = 0; row < rows.count; row++) {
-      if (wanted.every(word => this.words[row].split(/[ ;[\]]/).includes(word) || (word.length > 2 && this.words[row].includes(word)))) this.found.push(row);
-    }
+    const has = (text, word) => text.split(/[ ;[\]]/).includes(word) || (word.length > 2 && text.includes(word));
+    this.found = [...rows.start.keys()].filter(row => wanted.every(word => has(this.words[row], word)));
     const values = rows[COLUMNS[this.column]];
     this.found.sort((one, other) => {
       // An operation without an end comes last.
@@ -114,39 +111,29 @@ class Table {
   }
 
   row(row) {
-    const rows = this.rows, line = document.createElement('tr'), bad = run.wrong[rows.index[row]];
+    const rows = this.rows, line = create('tr'), bad = run.wrong[rows.index[row]];
     const seconds = at => at === null ? 'never' : run.timed ? at.toFixed(3) + ' s' : 'event ' + at;
     const kind = rows.outcome[row];
     const ending = bad || OUTCOMES[kind] + (rows.error[row] ? ': ' + rows.error[row] : '');
     const cells = [seconds(rows.start[row]), seconds(rows.end[row]), processName(rows.process[row]), rows.node[row],
       rows.f[row], rows.key[row], rows.value[row], ending];
-    cells.forEach((words, column) => {
-      const cell = document.createElement('td');
-      if (column === 0 && plots.length) {
-        const button = document.createElement('button');
-        button.type = 'button';
-        button.textContent = words;
-        button.title = 'Show in the plots';
-        button.addEventListener('click', () => this.show(row));
-        cell.append(button);
-      } else cell.textContent = words;
-      if (column === 7) cell.className = bad ? 'bad' : COLOURS[kind];
-      line.append(cell);
-    });
+    if (plots.length) cells[0] = newButton(cells[0], () => this.show(row), { title: 'Show in the plots' });
+    for (const content of cells) line.insertCell().append(content);
+    line.lastChild.className = bad ? 'bad' : COLOURS[kind];
     if (bad) line.className = 'bad';
     return line;
   }
 
   show(row) {
-    const from = this.rows.start[row], to = this.rows.end[row] ?? from + 1, room = Math.max(run.timed ? 0.2 : 5, to - from);
-    zoomTo(from - room, to + room);
+    const from = this.rows.start[row], to = this.rows.end[row] ?? from + 1;
+    zoomAround(from, to, run.timed ? 0.2 : 5);
     element('run').scrollIntoView();
   }
 }
 
 const KEYS = {
   v: zoom.violation, 0: zoom.all, '+': zoom.in, '=': zoom.in, '-': zoom.out, ArrowLeft: zoom.left,
-  ArrowRight: zoom.right, t: () => setTheme((theme + 1) % 3),
+  ArrowRight: zoom.right, t: nextTheme,
   '/': () => { element('search').focus(); element('operations').scrollIntoView(); },
 };
 
@@ -172,10 +159,10 @@ function showViolations() {
 async function begin() {
   page.classList.add('live');
   showViolations();
-  element('theme').addEventListener('click', () => setTheme((theme + 1) % 3));
+  element('theme').addEventListener('click', nextTheme);
   document.querySelectorAll('[data-copy]').forEach(button => button.addEventListener('click', () => copy(button)));
   document.querySelectorAll('[data-zoom]').forEach(button => button.addEventListener('click', () => zoom[button.dataset.zoom]()));
-  document.querySelectorAll('[data-from]').forEach(button => button.addEventListener('click', () => showJump(button)));
+  document.querySelectorAll('[data-from]').forEach(button => button.addEventListener('click', () => zoomAround(+button.dataset.from, +button.dataset.to, 0.005)));
   addEventListener('keydown', pressed);
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   let waiting = 0;

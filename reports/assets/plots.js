@@ -1,7 +1,7 @@
 // The plots. All of them show the same time window.
 const plots = [];
 let view = [0, run.duration];
-const FONT = '12px system-ui,"Noto Sans","DejaVu Sans",sans-serif';
+const font = size => size + 'px system-ui,"Noto Sans","DejaVu Sans",sans-serif';
 const ratio = () => devicePixelRatio || 1;
 const plotWidth = () => Math.max(280, document.querySelector('.plots').clientWidth);
 
@@ -15,17 +15,13 @@ function setView(from, to) {
   element('window').textContent = run.timed ? words + ' s' : 'events ' + words;
 }
 
-// Puts the window into the address, so that a link can contain it. Some viewers forbid this.
-function link() {
+// Also puts the window into the address, so that a link can contain it. Some viewers forbid this.
+function zoomTo(from, to) {
+  setView(from, to);
   const whole = view[0] === 0 && view[1] === run.duration;
   if (whole && !location.hash.startsWith('#t=')) return;
   const mark = whole ? location.pathname : '#t=' + view[0].toFixed(3) + '-' + view[1].toFixed(3);
   try { history.replaceState(null, '', mark); } catch { return; }
-}
-
-function zoomTo(from, to) {
-  setView(from, to);
-  link();
 }
 
 function viewFromLink() {
@@ -33,20 +29,20 @@ function viewFromLink() {
   if (found && +found[1] < +found[2]) setView(+found[1], +found[2]);
 }
 
-// Runs a hook and restores the canvas context, because all hooks of a plot share it.
-function clipped(plot, draw) {
+// Makes a hook that draws inside the plot. It restores the canvas context, because all hooks of a plot share it.
+const clipped = draw => plot => {
   const context = plot.ctx, box = plot.bbox;
   context.save();
   context.beginPath();
   context.rect(box.left, box.top, box.width, box.height);
   context.clip();
-  context.font = 12 * ratio() + 'px system-ui,"Noto Sans","DejaVu Sans",sans-serif';
+  context.font = font(12 * ratio());
   context.textBaseline = 'middle';
   context.textAlign = 'left';
   context.setLineDash([]);
-  draw(context, box, ratio());
+  draw(plot, context, box, ratio());
   context.restore();
-}
+};
 
 // Writes the text if at least 12 letters fit, else the short text if it fits. Returns whether the text was written in full.
 function fitted(context, words, x, y, room, short = '') {
@@ -57,36 +53,31 @@ function fitted(context, words, x, y, room, short = '') {
   return words === whole;
 }
 
-const shading = {
-  hooks: {
-    drawClear: plot => clipped(plot, (context, box) => {
-      for (const fault of run.faults) {
-        const left = plot.valToPos(fault.from, 'x', true), right = plot.valToPos(fault.to, 'x', true);
-        context.fillStyle = faint(fault.colour, run.tint);
-        context.fillRect(left, box.top, right - left, box.height);
-      }
-    }),
-    draw: plot => clipped(plot, (context, box, scale) => {
-      if (run.violation === null) return;
-      const x = plot.valToPos(run.violation, 'x', true);
-      context.fillStyle = colour('bad');
-      context.fillRect(x - scale, box.top, 2 * scale, box.height);
-    }),
-  },
-};
+function shadeFaults(plot, context, box) {
+  for (const fault of run.faults) {
+    const left = plot.valToPos(fault.from, 'x', true), right = plot.valToPos(fault.to, 'x', true);
+    context.fillStyle = faint(fault.colour, run.tint);
+    context.fillRect(left, box.top, right - left, box.height);
+  }
+}
+
+function markViolation(plot, context, box, scale) {
+  if (run.violation === null) return;
+  const x = plot.valToPos(run.violation, 'x', true);
+  context.fillStyle = colour('bad');
+  context.fillRect(x - scale, box.top, 2 * scale, box.height);
+}
 
 const WHOLE = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6];
 const axis = more => ({
   stroke: () => colour('mut'), grid: { stroke: () => faint('line', 0.6), width: 1 },
-  ticks: { stroke: () => colour('line'), width: 1 }, font: FONT, ...more,
+  ticks: { stroke: () => colour('line'), width: 1 }, font: font(12), ...more,
 });
 
 // `draw` paints below the line of the violation, and `above` over it.
 function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above = null } = {}) {
-  const layer = paint => paint ? [{ hooks: { draw: made => clipped(made, (...canvas) => paint(made, ...canvas)) } }] : [];
   const made = new uPlot({
     width: plotWidth(), height, legend: { show: false }, padding: [8, 22, 0, 0],
-    plugins: [...layer(draw), shading, ...layer(above)],
     cursor: {
       y: false, points: { show: false },
       drag: { x: true, y: false, setScale: false },
@@ -94,6 +85,8 @@ function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above
       bind: { dblclick: () => () => zoomTo(0, run.duration) },
     },
     hooks: {
+      drawClear: [clipped(shadeFaults)],
+      draw: [draw, markViolation, above].filter(Boolean).map(clipped),
       setSelect: [self => {
         const { left, width } = self.select;
         if (width < 3) return;
@@ -318,7 +311,6 @@ function processesPlot(rows) {
           context.strokeStyle = colour(bad ? 'bad' : COLOURS[kind]);
           context.lineWidth = (bad || marked.has(rows.index[row]) ? 2.5 : 0.8) * scale;
           if (width > 2 * scale || bad || kind) context.strokeRect(x, top, width, tall);
-          context.setLineDash([]);
           if (pitch >= 12 && width > 44 * scale && kind !== 1) {
             context.fillStyle = colour('fg');
             fitted(context, rows.f[row] + ' ' + rows.key[row] + ' ' + rows.value[row], x + 4 * scale, y, width - 6 * scale);
@@ -329,6 +321,7 @@ function processesPlot(rows) {
   });
 }
 
+// The data has only the nodes whose clock was wrong.
 function clocksPlot() {
   const nodes = Object.keys(run.clocks);
   if (!nodes.length) return;
@@ -336,16 +329,13 @@ function clocksPlot() {
   const all = samples.flatMap(([, offsets]) => offsets);
   const low = Math.min(0, ...all), high = Math.max(0, ...all), room = Math.max(0.01, (high - low) * 0.15);
   const furthest = nodes.map(node => run.clocks[node].reduce((most, one) => Math.abs(one[1]) > Math.abs(most[1]) ? one : most));
-  plot('plot-clocks', 140, nodes.map((_, number) => ({
-    stroke: () => colour(Math.abs(furthest[number][1]) > 0.1 ? 'clock' : 'mut'), spanGaps: true,
-    width: Math.abs(furthest[number][1]) > 0.1 ? 2 : 1, points: { show: false }, paths: uPlot.paths.stepped({ align: 1 }),
-  })), uPlot.join(samples), {
+  plot('plot-clocks', 140, nodes.map(() => ({ ...stepped('clock', [], 2), spanGaps: true })), uPlot.join(samples), {
     scale: { range: () => [low - room, high + room] },
     y: { values: (_, at) => at.map(value => (value > 0 ? '+' : '') + +value.toFixed(3) + ' s') },
     draw: (self, context, box, scale) => {
       context.fillStyle = colour('fg');
       furthest.forEach(([at, off], number) => {
-        if (Math.abs(off) <= 0.1 || at < view[0] || at > view[1]) return;
+        if (at < view[0] || at > view[1]) return;
         const y = self.valToPos(off, 'y', true) + (off > 0 ? 9 : -9) * scale;
         context.fillText(nodes[number] + ' ' + (off > 0 ? '+' : '') + +off.toFixed(3) + ' s', self.valToPos(at, 'x', true) + 4 * scale, y);
       });
