@@ -5,23 +5,14 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 # ``from __future__ import annotations`` would hide the module ``annotations``.
 
-from importlib import import_module
 from pathlib import Path
-from types import ModuleType
 
 from harness.core.run import RunRecord
 from harness.reports.isolation import SCRIPT_FILE
 from harness.reports.json_output import json_line
 from harness.reports.model import Report, build
 
-__all__ = ["annotations", "build", "html", "json_line", "junit", "write", "write_if_possible"]
-
-
-def __getattr__(name: str) -> ModuleType:
-    """Imports a view when it is first used, because their libraries load slowly."""
-    if name in ("annotations", "html", "junit"):
-        return import_module(f"{__name__}.{name}")
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+__all__ = ["build", "json_line", "write", "write_if_possible"]
 
 
 def write(run: RunRecord | Report, folder: Path) -> Path:
@@ -32,7 +23,7 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     Raises:
         OSError: the folder cannot be written.
     """
-    from harness.reports import html, junit
+    from harness.reports import html, junit  # Their libraries load slowly.
 
     report = build(run)
     if report.proof and (script := report.proof.script()):

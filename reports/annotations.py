@@ -54,9 +54,10 @@ def commands(reports: Sequence[Report]) -> tuple[str, ...]:
     are errors. GitHub shows only the first ten errors and the first ten warnings. If there are
     more, the tenth one says how many are not shown.
     """
+    soft = (RunOutcome.UNDECIDED, RunOutcome.INCONCLUSIVE)
     ordered = sorted(reports, key=_worst_first)
-    errors = [item for item in ordered if _level(item) == "error"]
-    warnings = [item for item in ordered if _level(item) == "warning"]
+    errors = [it for it in ordered if it.outcome not in (RunOutcome.PASSED, *soft)]
+    warnings = [it for it in ordered if it.outcome in soft]
     return (*_lines("error", errors), *_lines("warning", warnings))
 
 
@@ -83,10 +84,10 @@ def summary(reports: Sequence[Report]) -> str:
     """
     table = ["| run | verdict | operations | faults that took effect |", "|---|---|---|---|"]
     for report in reports:
-        proven = sum(view.record.took_effect.holds for view in report.faults)
+        proven = sum(fault.took_effect.holds for fault in report.record.faults)
         table.append(
             f"| {inline(_short(report))} | {report.outcome.mark} {report.outcome.title} "
-            f"| {report.counts.total:,} | {proven} of {len(report.faults)} |"
+            f"| {report.counts.total:,} | {proven} of {len(report.record.faults)} |"
         )
     text = "\n".join([*table, ""])
     for part in map(_section, sorted(reports, key=_worst_first)):
@@ -97,16 +98,12 @@ def summary(reports: Sequence[Report]) -> str:
 
 
 def _section(report: Report) -> str:
-    return "\n".join(["", f"### {inline(run_name(report.record))}", "", *_fence(lines(report)), ""])
-
-
-def _fence(body: Sequence[str]) -> list[str]:
-    """A code block. Its fence has more backticks than any line inside, so no line can close it."""
-    body = [shorten(line, 2000) for line in body]
+    """A heading and a code block. The fence has more backticks than any line, so none closes it."""
+    body = "\n".join(shorten(line, 2000) for line in lines(report))
     ticks = "```"
-    while any(ticks in line for line in body):
+    while ticks in body:
         ticks += "`"
-    return [ticks, *body, ticks]
+    return f"\n### {inline(run_name(report.record))}\n\n{ticks}\n{body}\n{ticks}\n"
 
 
 def inline(text: str) -> str:
@@ -119,13 +116,6 @@ def _short(report: Report) -> str:
     if plan is None:
         return run_name(report.record)
     return clean(f"{plan.spec.target} {plan.spec.workload} {','.join(plan.spec.nemeses) or 'none'}")
-
-
-def _level(report: Report) -> str:
-    if report.outcome is RunOutcome.PASSED:
-        return "notice"
-    soft = (RunOutcome.UNDECIDED, RunOutcome.INCONCLUSIVE)
-    return "warning" if report.outcome in soft else "error"
 
 
 def _worst_first(report: Report) -> int:

@@ -16,7 +16,6 @@ from harness.core.events import RunEnded, RunEvent
 from harness.core.run import RunRecord
 from harness.reports import final
 from harness.reports.glyphs import fitting
-from harness.reports.json_output import json_line
 from harness.reports.model import Report, build
 from harness.reports.plain import PlainView, guarded
 from harness.reports.progress import Progress
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
 
     from harness.reports.live import LiveView
 
-__all__ = ["Console", "json_line"]
 
 TONES = {"good": "bold green", "bad": "bold red", "warn": "bold yellow"}
 
@@ -97,14 +95,6 @@ class Console:
             self._stream.write(guarded(text) + "\n")
             self._stream.flush()
 
-    def finish(self, run: RunRecord | Report, path: Path | None = None) -> None:
-        """Prints the last block of the output, with the verdict (:mod:`harness.reports.final`).
-
-        ``path`` is where the report is, if it is not in the run's folder.
-        """
-        self.verdict(run.record if isinstance(run, Report) else run)
-        self.details(run, path)
-
     def verdict(self, record: RunRecord) -> None:
         """Prints the first part of the last block, which needs no explanation."""
         self.close()
@@ -115,7 +105,7 @@ class Console:
             self.say(line, "bold")
 
     def details(self, run: RunRecord | Report, path: Path | None = None) -> None:
-        """Prints the rest of the last block."""
+        """Prints the rest of the last block. ``path`` is that of a report outside the run."""
         for line in final.details(build(run), path):
             self.say(line)
         self._begin()

@@ -7,13 +7,14 @@ into account, including those that are not in the picture.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from harness.core.columns import between, distinct, having, of_form, samples, unlisted
 from harness.core.faults import FaultRecord
 from harness.core.operations import ANSWERED, Operation, Outcome
 from harness.core.run import RunRecord
-from harness.core.values import Value, show
+from harness.core.values import show
 from harness.core.verdict import Anomaly, LaneSegment
 from harness.reports.words import clean, counted, joined, numeral, shorten
 
@@ -108,6 +109,13 @@ class Counterexample:
     faults_missing: int
     timed: bool
 
+    def instants(self, bars: Sequence[ShownOperation]) -> list[int]:
+        """The times of the calls and answers, and of the changes of the lane between them."""
+        times = (at for it in bars for at in (it.operation.start, it.operation.end))
+        found = sorted(at for at in times if at is not None)
+        edges = (at for it in self.lane for at in (it.start, it.end) if at is not None)
+        return sorted({*found, *(at for at in edges if found[0] < at < found[-1])})
+
     def sentence(self, actor: ShownOperation) -> str:
         """Describes an operation in a sentence.
 
@@ -133,34 +141,33 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
         return None
     if len(anomaly.operations) < 2 and not anomaly.lane and not anomaly.legal:
         return None
-    wanted = {index: place for place, index in enumerate(anomaly.operations)}
-    chosen = [*having(record.history.operations, "index", wanted.keys())]
+    found = {it.index: it for it in having(record.history.operations, "index", anomaly.operations)}
+    chosen = [found[index] for index in dict.fromkeys(anomaly.operations) if index in found]
     if not chosen:
         return None
-    chosen.sort(key=lambda item: wanted[item.index])
+    steps = dict(zip(anomaly.operations, anomaly.steps, strict=False))
     actors = tuple(
         ShownOperation(
             operation=item,
-            number=place + 1,
-            step=_step(anomaly, wanted[item.index]),
+            number=number,
+            step=shorten(steps.get(item.index, "")),
             culprit=item.index == anomaly.culprit,
             lacks=lacking(record, item) if item.index == anomaly.culprit else 0,
         )
-        for place, item in enumerate(chosen)
+        for number, item in enumerate(chosen, 1)
     )
-    instants = [item.start for item in chosen]
-    instants += [item.end for item in chosen if item.end is not None]
+    instants = [at for it in chosen for at in (it.start, it.end) if at is not None]
     window = (min(instants), max(instants))
-    context, missing = _context(record, anomaly.key, window, set(wanted))
+    context = _context(record, anomaly, *window)
     faults = sorted(
         (fault for fault in record.faults if overlaps(fault, *window)),
         key=lambda fault: fault.began_ns or 0,
     )
     return Counterexample(
         actors=actors,
-        context=context,
-        context_missing=missing,
-        lane=_clip(anomaly.lane, window),
+        context=tuple(ShownOperation(it, None) for it in context[:CONTEXT_LIMIT]),
+        context_missing=len(context[CONTEXT_LIMIT:]),
+        lane=_clip(anomaly.lane, *window),
         legal=shorten(joined(anomaly.legal), 60),
         key="it" if anomaly.key is None else shorten(show(anomaly.key), 18),
         window=window,
@@ -211,35 +218,19 @@ def decisive(segment: LaneSegment, actors: tuple[ShownOperation, ...]) -> bool:
     A segment is a period with the values that the key could hold. If the result is true, only these
     values were legal answers to the operation.
     """
-    return any(
-        segment.start <= actor.operation.start
-        and (
-            segment.end is None
-            or (actor.operation.end is not None and actor.operation.end <= segment.end)
-        )
-        for actor in actors
-        if actor.culprit
-    )
+    ends = (it.operation.end for it in actors if it.culprit and it.operation.start >= segment.start)
+    return any(segment.end is None or (end is not None and end <= segment.end) for end in ends)
 
 
-def _step(anomaly: Anomaly, place: int) -> str:
-    return shorten(anomaly.steps[place]) if place < len(anomaly.steps) else ""
-
-
-def _context(
-    record: RunRecord, key: Value, window: tuple[int, int], wanted: set[int]
-) -> tuple[tuple[ShownOperation, ...], int]:
-    if key is None:
-        return (), 0
-    start, end = window
+def _context(record: RunRecord, anomaly: Anomaly, start: int, end: int) -> Sequence[Operation]:
+    """The other operations on the key of an anomaly in a period."""
+    if anomaly.key is None:
+        return ()
     during = between(between(record.history.operations, "start", high=end), "end", low=start)
-    beside = having(having(during, "key", [key]), "index", wanted, not_=True)
-    shown = tuple(ShownOperation(item, None) for item in beside[:CONTEXT_LIMIT])
-    return shown, len(beside) - len(shown)
+    return having(having(during, "key", [anomaly.key]), "index", anomaly.operations, not_=True)
 
 
-def _clip(lane: tuple[LaneSegment, ...], window: tuple[int, int]) -> tuple[LaneSegment, ...]:
-    start, end = window
+def _clip(lane: tuple[LaneSegment, ...], start: int, end: int) -> tuple[LaneSegment, ...]:
     return tuple(
         LaneSegment(max(item.start, start), item.end, item.values)
         for item in lane

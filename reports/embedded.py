@@ -10,7 +10,8 @@ from collections.abc import Sequence
 
 from harness.core.faults import FaultRecord
 from harness.core.operations import ANSWERED, Operation, Outcome
-from harness.core.transactions import SELECT, TXN
+from harness.core.steps import steps_of
+from harness.core.transactions import SELECT
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import show
 from harness.reports import lanes
@@ -48,7 +49,6 @@ def data(report: Report, figures: Figures) -> str:
     end = max(record.duration_ns, 1)
     # Without times the axis counts events instead of seconds.
     unit = SECOND if record.history.timed else 1
-    marked = set(report.anomaly.operations) if report.anomaly else set()
     content = {
         "timed": record.history.timed,
         "duration": end / unit,
@@ -75,16 +75,14 @@ def data(report: Report, figures: Figures) -> str:
         "buckets": {
             "width": figures.width_ns / SECOND,
             "start": [bucket.start / SECOND for bucket in figures.buckets],
-            "rates": [
-                [round(bucket.rate(kind), 2) for bucket in figures.buckets] for kind in range(3)
-            ],
+            "rates": [[round(it.rates[kind], 2) for it in figures.buckets] for kind in range(3)],
             "p50": [_milliseconds(bucket.p50) for bucket in figures.buckets],
             "p99": [_milliseconds(bucket.p99) for bucket in figures.buckets],
         },
         "latency": decades(figures),
         "lanes": _client_lanes(report, figures),
         "total": figures.total,
-        "marked": sorted(marked),
+        "marked": sorted(set(report.anomaly.operations)) if report.anomaly else [],
         "culprit": report.anomaly.culprit if report.anomaly else None,
         "wrong": wrong(report),
         "rows": pack(figures.rows, unit),
@@ -159,11 +157,10 @@ def pack(rows: Sequence[Operation], unit: int = SECOND) -> str:
 
 def key_text(item: Operation) -> str:
     """The key as text for the table. For a transaction, all keys that it names."""
-    if item.call.f == TXN and item.call.key is None and isinstance(item.call.value, tuple):
-        steps = (it for it in item.call.value if isinstance(it, tuple) and len(it) == 3)
-        keys = dict.fromkeys(it[1] for it in steps if it[0] != SELECT)
+    if item.call.key is None:
+        keys = dict.fromkeys(key for f, key, _ in steps_of(item.call) if f != SELECT)
         return shorten(" ".join(map(show, keys)), LIST)
-    return "" if item.call.key is None else shorten(show(item.call.key), VALUE)
+    return shorten(show(item.call.key), VALUE)
 
 
 def value_text(item: Operation) -> str:
@@ -177,7 +174,7 @@ def value_text(item: Operation) -> str:
         return text
     if call.function.result and call.f not in ANSWERED:
         return shorten(item.words(), VALUE)
-    filled = item.outcome is Outcome.OK and isinstance(item.result, tuple)
+    filled = answered and isinstance(item.result, tuple)
     return shorten(show(item.result if filled else call.value), VALUE)
 
 

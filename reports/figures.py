@@ -8,7 +8,7 @@ fault, and the slowest. The page explains this.
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -39,9 +39,10 @@ class Bucket:
     p50: int | None
     p99: int | None
 
-    def rate(self, kind: int) -> float:
-        """Answers per second with the outcome ``OUTCOMES[kind]``."""
-        return self.counts[kind] * SECOND / (self.end - self.start)
+    @property
+    def rates(self) -> list[float]:
+        """Answers per second, for each of the ``OUTCOMES``."""
+        return [it * SECOND / (self.end - self.start) for it in self.counts]
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,20 +89,18 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         if kind == 0:
             latencies[place] += responses(record.plan, item)
     buckets = []
-    every: list[int] = []
     for number, (kinds, taken) in enumerate(zip(counts, latencies, strict=True)):
         taken.sort()
-        every += taken
         quantiles = [quantile(taken, share) for share in (0.5, 0.99)]
         until = end if number + 1 == len(counts) else (number + 1) * width
         buckets.append(Bucket(number * width, until, (kinds[0], kinds[1], kinds[2]), *quantiles))
-    every.sort()
+    every = sorted(it for taken in latencies for it in taken)
     succeeded = (item for item in operations if item.outcome is Outcome.OK)
     took = (item.end - item.start for item in succeeded if item.end is not None)
     return Figures(
         width_ns=width,
         buckets=tuple(buckets),
-        rows=_kept(record, operations, at_ns, marked),
+        rows=_kept(record, at_ns, marked),
         total=len(operations),
         median=quantile(every, 0.5),
         p99=quantile(every, 0.99),
@@ -133,12 +132,8 @@ def quantile(ordered: Sequence[int], share: float) -> int | None:
     return ordered[min(len(ordered) - 1, int(share * len(ordered)))]
 
 
-def _kept(
-    record: RunRecord,
-    operations: Sequence[Operation],
-    at_ns: int | None,
-    marked: frozenset[int],
-) -> Sequence[Operation]:
+def _kept(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Sequence[Operation]:
+    operations = record.history.operations
     if len(operations) <= RAW_LIMIT:
         return operations
     starts = [item.start for item in operations]
@@ -146,13 +141,10 @@ def _kept(
     edges = [fault.began_ns for fault in record.faults] + [f.ended_ns for f in record.faults]
     instants = [at_ns, *edges]
     for instant in (item for item in instants if item is not None):
-        around = range(
-            bisect_left(starts, instant - NEAR_NS), bisect_right(starts, instant + NEAR_NS)
-        )
         # The violation is first. Each instant gets a share, so that none excludes the others.
-        middle = bisect_left(starts, instant)
-        share = KEPT_LIMIT // max(4, len(instants))
-        places.update(place for place in around if abs(place - middle) <= share // 2)
+        middle, reach = bisect_left(starts, instant), KEPT_LIMIT // max(4, len(instants)) // 2
+        around = range(len(starts))[max(0, middle - reach) : middle + reach + 1]
+        places.update(place for place in around if abs(starts[place] - instant) <= NEAR_NS)
         if len(places) >= KEPT_LIMIT:
             break
     took = {place: it.end - it.start for place, it in enumerate(operations) if it.end is not None}

@@ -229,14 +229,8 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
         plan = report.record.plan
         if plan is not None and plan.script is None and plan.spec.rate > 0:
             latency += " Calls that clients missed while they waited count, too."
-    rates = [sum(bucket.rate(kind) for kind in range(3)) for bucket in found.buckets]
-    rate = "No answers."
-    if rates:
-        rate = f"Between {min(rates):.0f} and {max(rates):.0f} operations ended per second."
-    lines = [
-        f"{clean(v.record.id)} {clean(v.record.kind)} {clean(v.record.words)}"
-        for v in report.faults
-    ]
+    rates = [sum(bucket.rates) for bucket in found.buckets]
+    lines = [clean(f"{it.id} {it.kind} {it.words}") for it in report.record.faults]
     worst = {
         clean(node): max((abs(offset) for _, offset in samples), default=0)
         for node, samples in report.record.clocks.items()
@@ -249,7 +243,7 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
     return {
         "nodes": "Faults: " + ("; ".join(lines) or "none") + ".",
         "latency": latency,
-        "rate": rate,
+        "rate": f"Between {min(rates):.0f} and {max(rates):.0f} operations ended per second.",
         "processes": f"{counted(found.total, 'operation')} by process.",
         "clocks": f"{clocks}." if clocks else "",
     }

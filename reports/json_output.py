@@ -140,13 +140,7 @@ def _anomaly(anomaly: Anomaly) -> dict[str, object]:
 def _proof(anomaly: Anomaly, script: str) -> dict[str, object]:
     return {
         "transactions": [
-            {
-                "index": it.index,
-                "name": it.name,
-                "outcome": it.outcome.value,
-                "steps": thaw(it.steps),
-                "words": list(it.words),
-            }
+            {**asdict(it), "outcome": it.outcome.value, "steps": thaw(it.steps)}
             for it in anomaly.transactions
         ],
         "cycle": [{**asdict(it), "key": _key(it.key)} for it in anomaly.cycle],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import count, pairwise
 
 from markupsafe import Markup
 
@@ -44,15 +44,32 @@ class SimultaneousLeaders:
 
 
 @dataclass(frozen=True, slots=True)
-class _Frame:
+class Frame:
+    """A time axis from ``LEFT`` to ``right``. ``top`` is the height of the first lane."""
+
     start: int
     end: int
-    top: float
-    right: float
+    top: float = 0.0
+    right: float = WIDTH - EDGE
 
     def at(self, at_ns: int) -> float:
+        """The position of a time. Times outside the frame are at its edges."""
         share = (min(max(at_ns, self.start), self.end) - self.start) / (self.end - self.start)
         return LEFT + share * (self.right - LEFT)
+
+    def edges(self, fault: FaultRecord) -> tuple[float, float]:
+        """The positions at which a fault began and ended."""
+        end = self.end if fault.ended_ns is None else fault.ended_ns
+        return self.at(fault.began_ns or self.start), self.at(end)
+
+    def draw_axis(self, picture: Picture, bottom: float, *, grid: bool) -> None:
+        """Writes round times below ``bottom``. With ``grid``, each has a vertical line."""
+        step = tick_step(self.end - self.start, 12)
+        for at_ns in range(-(-self.start // step) * step, self.end + 1, step):
+            x = self.at(at_ns)
+            if grid:
+                picture.line("tick", x, 8, x, bottom)
+            picture.text("time", min(x, WIDTH - 22), bottom + 16, f"{at_ns / SECOND:g} s", "middle")
 
 
 def rivals(roles: Sequence[RoleSpan], error_ns: int = 0) -> tuple[SimultaneousLeaders, ...]:
@@ -121,10 +138,10 @@ def draw(
     stacked = 1 + max((level for _, level in faults), default=-1)
     at_once = rivals(roles, record.uncertainty_ns)
     top = 24 + max(FLAG * stacked, 24 if disks else 0) + (PITCH if at_once else 0)
-    frame = _Frame(start, max(end, start + 1), top, WIDTH - EDGE - (DISKS if disks else 0))
+    frame = Frame(start, max(end, start + 1), top, WIDTH - EDGE - (DISKS if disks else 0))
     bottom = frame.top + PITCH * len(nodes)
     picture = Picture(name, "lanes")
-    _ticks(picture, frame, bottom)
+    frame.draw_axis(picture, bottom, grid=True)
     _draw_faults(picture, frame, faults, bottom)
     for number, node in enumerate(nodes):
         y = frame.top + PITCH * number
@@ -164,7 +181,7 @@ def levels(faults: Sequence[FaultRecord]) -> tuple[tuple[FaultRecord, int], ...]
 
 
 def _draw_faults(
-    picture: Picture, frame: _Frame, faults: Sequence[tuple[FaultRecord, int]], bottom: float
+    picture: Picture, frame: Frame, faults: Sequence[tuple[FaultRecord, int]], bottom: float
 ) -> None:
     """Draws a bar for each fault, with a description below it.
 
@@ -172,8 +189,7 @@ def _draw_faults(
     """
     for place, (fault, level) in enumerate(faults):
         colour = fault_colour(fault.kind)
-        left = frame.at(fault.began_ns or frame.start)
-        right = frame.at(frame.end if fault.ended_ns is None else fault.ended_ns)
+        left, right = frame.edges(fault)
         y = 8 + FLAG * level
         picture.rect(f"tint {colour}", left, y, right - left, bottom - y)
         picture.rect(f"pole {colour}", left, y, max(right - left, 2), 5)
@@ -186,7 +202,7 @@ def _draw_faults(
                 break
 
 
-def _lane(picture: Picture, frame: _Frame, span: RoleSpan, y: float) -> None:
+def _lane(picture: Picture, frame: Frame, span: RoleSpan, y: float) -> None:
     left, right = frame.at(span.start), frame.at(span.end)
     width = max(right - left, 2)
     term = f"term {span.term}" if span.term else ""
@@ -219,7 +235,7 @@ def _fitted(
     return letters >= len(words)
 
 
-def _label_rivals(picture: Picture, frame: _Frame, at_once: Sequence[SimultaneousLeaders]) -> None:
+def _label_rivals(picture: Picture, frame: Frame, at_once: Sequence[SimultaneousLeaders]) -> None:
     """Writes the names of simultaneous leaders right or left of their bar, if there is room."""
     marks = [(frame.at(it.start), frame.at(it.end), it.words) for it in at_once]
     y = frame.top - PITCH + 5
@@ -232,7 +248,7 @@ def _label_rivals(picture: Picture, frame: _Frame, at_once: Sequence[Simultaneou
             picture.text("rivals", left - 6, y, words, "end")
 
 
-def _steps(picture: Picture, frame: _Frame, anomaly: Anomaly, nodes: Sequence[str]) -> None:
+def _steps(picture: Picture, frame: Frame, anomaly: Anomaly, nodes: Sequence[str]) -> None:
     """Draws the steps of a violation as numbers, each on the lane of the node where it happened."""
     for number, moment in enumerate(anomaly.moments, 1):
         if moment.node in nodes and len(anomaly.moments) > 1:
@@ -241,7 +257,7 @@ def _steps(picture: Picture, frame: _Frame, anomaly: Anomaly, nodes: Sequence[st
             picture.text("step", frame.at(moment.at_ns), y + 6, numeral(number), "middle")
 
 
-def _disks(picture: Picture, frame: _Frame, anomaly: Anomaly, nodes: Sequence[str]) -> None:
+def _disks(picture: Picture, frame: Frame, anomaly: Anomaly, nodes: Sequence[str]) -> None:
     """Draws a column that shows which nodes had the violation's log entry on disk.
 
     The column is right of the lanes. Below it are the number of nodes that had the entry, and the
@@ -263,27 +279,13 @@ def _disks(picture: Picture, frame: _Frame, anomaly: Anomaly, nodes: Sequence[st
     )
 
 
-def _ticks(picture: Picture, frame: _Frame, bottom: float) -> None:
-    step = tick_step(frame.end - frame.start, 12)
-    at_ns = -(-frame.start // step) * step
-    while at_ns <= frame.end:
-        x = frame.at(at_ns)
-        picture.line("tick", x, 8, x, bottom)
-        picture.text("time", min(x, WIDTH - 22), bottom + 16, f"{at_ns / SECOND:g} s", "middle")
-        at_ns += step
-
-
 def tick_step(window_ns: int, most: int) -> int:
     """The distance between two ticks in nanoseconds, so that there are at most ``most`` ticks.
 
     It is 1, 2 or 5 times a power of ten.
     """
-    power = 1
-    while True:
-        for factor in (1, 2, 5):
-            if window_ns <= power * factor * most:
-                return power * factor
-        power *= 10
+    steps = (factor * 10**power for power in count() for factor in (1, 2, 5))
+    return int(next(it for it in steps if window_ns <= it * most))
 
 
 def _description(roles: Sequence[RoleSpan], at_once: Sequence[SimultaneousLeaders]) -> str:

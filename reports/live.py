@@ -126,11 +126,8 @@ def _figures(progress: Progress) -> list[Text]:
         style = "" if progress.so_far.verdict is Verdict.VALID else "bold red"
         live_check.append(Text(shorten(f"so far: {so_far(progress.so_far)}", 60), style=style))
     faults = [_fault(fault, progress) for fault in _recent(progress)]
-    checks = []
-    for result in sorted(progress.results, key=lambda item: item.verdict, reverse=True)[:4]:
-        mark = outcome_style(result.word)[0]
-        words = shorten(f"{mark} {result.checker}", 44)
-        checks.append(Text(words))
+    worst = sorted(progress.results, key=lambda it: it.verdict, reverse=True)[:4]
+    checks = [Text(shorten(f"{outcome_style(it.word)[0]} {it.checker}", 44)) for it in worst]
     return [first, second, third, *live_check, *faults, *checks]
 
 

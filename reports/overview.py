@@ -7,18 +7,16 @@ from collections.abc import Sequence
 
 from markupsafe import Markup
 
-from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.core.units import MILLISECOND, show_ms
 from harness.reports import lanes
 from harness.reports.figures import Figures
+from harness.reports.lanes import LEFT, WIDTH, Frame
 from harness.reports.model import Report
 from harness.reports.palette import fault_colour
 from harness.reports.probability import percent
 from harness.reports.svg import Picture, text_width
 from harness.reports.words import shorten
 
-WIDTH = lanes.WIDTH
-LEFT = lanes.LEFT
-RIGHT = lanes.WIDTH - lanes.EDGE
 HEIGHT = 170.0
 LABEL = 18.0
 """The height of the row for the label of a jump."""
@@ -37,41 +35,40 @@ def draw(report: Report, figures: Figures, name: str) -> tuple[Markup, ...]:
 
 def probability(report: Report, name: str) -> Markup | None:
     """Draws the probability of the violation, on the time axis of the other pictures."""
-    curve, end = report.curve, _end(report)
+    curve, frame = report.curve, _frame(report)
     if curve is None or not curve.points:
         return None
-    picture = Picture(name, "lanes")
     top = 18 + LABEL * len(curve.labelled)
 
     def place(share: float) -> float:
         return HEIGHT - 6 - share * (HEIGHT - 6 - top)
 
-    _background(picture, report, [(percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
+    picture = _plot(report, name, [(percent(it), place(it)) for it in (0.0, 0.5, 1.0)])
     for rise in curve.rises:
-        left, right = _x(rise.start, end), _x(rise.end, end)
+        left, right = frame.at(rise.start), frame.at(rise.end)
         picture.rect("jump", min(left, right - 3), top, max(right - left, 3), HEIGHT - top)
     for row, rise in enumerate(curve.labelled):
-        picture.line("flag", _x(rise.trigger, end), 8 + LABEL * row, _x(rise.trigger, end), HEIGHT)
-    points = [(_x(it.at_ns, end), it) for it in curve.outline]
+        x = frame.at(rise.trigger)
+        picture.line("flag", x, 8 + LABEL * row, x, HEIGHT)
+    points = [(frame.at(it.at_ns), it) for it in curve.outline]
     edge = [(x, it.high) for x, it in points] + [(x, it.low) for x, it in reversed(points)]
     picture.path("band", "M" + "L".join(f"{x:.1f} {place(it):.1f}" for x, it in edge) + "Z")
     line = (f"{x:.1f} {place(it.probability):.1f}" for x, it in points)
     picture.path("curve", "M" + "L".join(line))
     for it in curve.points:
-        x = _x(it.at_ns, end)
+        x = frame.at(it.at_ns)
         picture.line("interval", x, place(it.low), x, place(it.high))
         picture.add("circle", {"class": "estimate", "cx": x, "cy": place(it.probability), "r": 3})
     for row, rise in enumerate(curve.labelled):
-        x, letter = _x(rise.trigger, end), text_width("x", 12)
-        is_right = RIGHT - x >= min(text_width(rise.label, 12) + 6, x - LEFT)
-        words = shorten(rise.label, int(((RIGHT - x if is_right else x - LEFT) - 6) / letter))
+        x, letter = frame.at(rise.trigger), text_width("x", 12)
+        is_right = frame.right - x >= min(text_width(rise.label, 12) + 6, x - LEFT)
+        words = shorten(rise.label, int(((frame.right - x if is_right else x - LEFT) - 6) / letter))
         anchor = "start" if is_right else "end"
         picture.text("flag", x + (6 if is_right else -6), 20 + LABEL * row, words, anchor)
     return picture.markup(WIDTH, HEIGHT + 24, curve.title, curve.description)
 
 
 def _latency(report: Report, figures: Figures, name: str) -> Markup:
-    picture = Picture(name, "lanes")
     low, high = 0, 4
     known = [bucket.p99 for bucket in figures.buckets if bucket.p99]
     if known:
@@ -83,7 +80,7 @@ def _latency(report: Report, figures: Figures, name: str) -> Markup:
         return HEIGHT - min(1.0, max(0.0, share)) * (HEIGHT - 16)
 
     powers = [round(10**power * MILLISECOND) for power in range(low, high + 1)]
-    _background(picture, report, [(show_ms(power), place(power)) for power in powers])
+    picture = _plot(report, name, [(show_ms(power), place(power)) for power in powers])
     p50 = [None if bucket.p50 is None else place(bucket.p50) for bucket in figures.buckets]
     p99 = [None if bucket.p99 is None else place(bucket.p99) for bucket in figures.buckets]
     picture.path("p99", _steps(report, figures, p99))
@@ -94,41 +91,36 @@ def _latency(report: Report, figures: Figures, name: str) -> Markup:
 
 
 def _rate(report: Report, figures: Figures, name: str) -> Markup:
-    picture = Picture(name, "lanes")
-    rates = [sum(bucket.rate(kind) for kind in range(3)) for bucket in figures.buckets]
+    rates = [sum(bucket.rates) for bucket in figures.buckets]
     most = max([*rates, 1.0])
 
     def place(rate: float) -> float:
         return HEIGHT - rate / most * (HEIGHT - 16)
 
     ticks = [(f"{rate:.0f}", place(rate)) for rate in (0.0, 0.5 * most, most)]
-    _background(picture, report, ticks)
+    picture = _plot(report, name, ticks)
     picture.path("p50", _steps(report, figures, [place(rate) for rate in rates]))
     return picture.markup(WIDTH, HEIGHT + 24, "Answers per second", "How many operations ended.")
 
 
-def _background(picture: Picture, report: Report, ticks: Sequence[tuple[str, float]]) -> None:
-    """Draws the background of a plot: faults, time axis, violation and horizontal lines.
+def _plot(report: Report, name: str, ticks: Sequence[tuple[str, float]]) -> Picture:
+    """A plot without data: faults, time axis, violation and horizontal lines.
 
     ``ticks`` has the label and the height of each horizontal line.
     """
-    end = _end(report)
-    for view in report.faults:
-        fault = view.record
+    picture, frame = Picture(name, "lanes"), _frame(report)
+    for fault in report.record.faults:
         if fault.began_ns is not None:
-            left = _x(fault.began_ns, end)
-            right = _x(end if fault.ended_ns is None else fault.ended_ns, end)
+            left, right = frame.edges(fault)
             picture.rect(f"tint {fault_colour(fault.kind)}", left, 8, right - left, HEIGHT - 8)
-    step = lanes.tick_step(end, 12)
-    for number in range(end // step + 1):
-        x = min(_x(number * step, end), WIDTH - 22)
-        picture.text("time", x, HEIGHT + 16, f"{number * step / SECOND:g} s", "middle")
+    frame.draw_axis(picture, HEIGHT, grid=False)
     if report.violation_ns is not None:
-        x = _x(report.violation_ns, end)
+        x = frame.at(report.violation_ns)
         picture.line("violation", x, 8, x, HEIGHT)
     for words, y in ticks:
-        picture.line("tick", LEFT, y, RIGHT, y)
+        picture.line("tick", LEFT, y, frame.right, y)
         picture.text("time", LEFT - 8, y + 4, words, "end")
+    return picture
 
 
 def _steps(report: Report, figures: Figures, heights: list[float | None]) -> str:
@@ -136,22 +128,14 @@ def _steps(report: Report, figures: Figures, heights: list[float | None]) -> str
 
     Sloped lines between the buckets would suggest values that were not measured.
     """
-    end = _end(report)
+    frame = _frame(report)
     parts: list[str] = []
-    drawn = False
-    for bucket, y in zip(figures.buckets, heights, strict=True):
-        if y is None:
-            drawn = False
-            continue
-        left, right = _x(bucket.start, end), _x(bucket.end, end)
-        parts.append(f"{'L' if drawn else 'M'}{left:.1f} {y:.1f}H{right:.1f}")
-        drawn = True
+    for bucket, y, before in zip(figures.buckets, heights, [None, *heights], strict=False):
+        if y is not None:
+            left, right = frame.at(bucket.start), frame.at(bucket.end)
+            parts.append(f"{'M' if before is None else 'L'}{left:.1f} {y:.1f}H{right:.1f}")
     return "".join(parts) or "M0 0"
 
 
-def _end(report: Report) -> int:
-    return max(report.record.duration_ns, 1)
-
-
-def _x(at_ns: int, end: int) -> float:
-    return LEFT + min(max(at_ns, 0), end) / end * (RIGHT - LEFT)
+def _frame(report: Report) -> Frame:
+    return Frame(0, max(report.record.duration_ns, 1))

@@ -152,11 +152,9 @@ def _rise(jump: Jump, name: str, starts: Sequence[int]) -> Rise:
 
 def _digits(points: Sequence[Estimate]) -> int:
     """The number of decimals with which all moments look different. It is at least three."""
-    moments = sorted({it.at_ns for it in points})
-    for digits in range(3, 9):
-        if all(one != other for one, other in pairwise(_time(it, digits) for it in moments)):
-            return digits
-    return 9
+    moments = {it.at_ns for it in points}
+    enough = (n for n in range(3, 9) if len({_time(it, n) for it in moments}) == len(moments))
+    return next(enough, 9)
 
 
 def _time(at_ns: int, digits: int) -> str:

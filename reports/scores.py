@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from math import inf
 
 from harness.reports.html import page
 from harness.reports.words import spec_command
@@ -92,17 +93,15 @@ def to_markdown(scores: Sequence[Score], numbers: Mapping[str, str]) -> str:
     """
     bugs = dict.fromkeys(score.bug for score in scores if score.bug is not None)
     by_bug = {bug: [score for score in scores if score.bug == bug] for bug in bugs}
-    best = {bug: _cheapest(some) for bug, some in by_bug.items()}
+    best = [min(some, key=_cost) for some in by_bug.values()]
     lines: list[str] = []
     if len(bugs) < sum(len(some) for some in by_bug.values()):
         lines += ["The fastest way to find each bug:", ""]
-        lines += _table([best[bug] or by_bug[bug][0] for bug in bugs], numbers)
+        lines += _table(best, numbers)
         lines += ["", "All results:", ""]
     lines += _table(scores, numbers)
     lines += ["", "Commands that find each bug again:", ""]
-    for score in best.values():
-        if score is not None and score.first is not None:
-            lines.append(f"    {spec_command(score.first.spec)}")
+    lines += [f"    {spec_command(it.first.spec)}" for it in best if it.first]
     return "\n".join(lines) + "\n"
 
 
@@ -114,12 +113,9 @@ def _table(scores: Sequence[Score], numbers: Mapping[str, str]) -> list[str]:
     return lines
 
 
-def _cheapest(scores: Sequence[Score]) -> Score | None:
-    """The score of the series of runs that finds the bug fastest. None if none found it."""
-    found = [
-        (cost, place) for place, it in enumerate(scores) if (cost := cost_of_finding(it.tried))
-    ]
-    return scores[min(found)[1]] if found else None
+def _cost(score: Score) -> float:
+    """How long a series of runs takes to find its bug. Infinite if it never did."""
+    return cost_of_finding(score.tried) or inf
 
 
 def to_html(scores: Sequence[Score], numbers: Mapping[str, str], title: str) -> str:

@@ -20,6 +20,7 @@ from harness.core.isolation import (
 )
 from harness.core.operations import Operation, Outcome, step_words
 from harness.core.plan import Plan, RunSpec
+from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, DELETE, READ, SELECT, Step
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
@@ -81,8 +82,7 @@ class Database:
         """Where a transaction ran: a node, or :data:`REPLICA`. Empty if it is unknown."""
         if operation is None:
             return ""
-        steps = operation.call.value if isinstance(operation.call.value, tuple) else ()
-        reads = all(isinstance(it, tuple) and it[0] in (READ, SELECT) for it in steps)
+        reads = all(map(is_read, as_steps(operation.call.value)))
         at_replica = self.replica and reads and not operation.final
         return REPLICA if at_replica else shorten(operation.node or "", LONGEST_HOST)
 

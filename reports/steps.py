@@ -35,7 +35,8 @@ def lines(record: RunRecord) -> tuple[str, ...]:
 
     Operations that are part of a violation are marked with a cross.
     """
-    steps = [(item.start, 1, _operation(item, record)) for item in record.history.operations]
+    wrong = {n for result in record.results for it in result.anomalies for n in it.operations}
+    steps = [(it.start, 1, _operation(it, record.plan, wrong)) for it in record.history.operations]
     steps += [(_began(fault), 0, _fault(fault)) for fault in record.faults]
     steps.sort(key=lambda step: step[:2])
     rows = [(f"{number}", *cells) for number, (_, _, cells) in enumerate(steps, 1)]
@@ -97,12 +98,6 @@ def _relevant(record: RunRecord) -> list[Operation]:
     return shown if len(shown) <= MOST_CALLS else [it for it in shown if it.index in proof]
 
 
-def _in_violation(record: RunRecord) -> set[int]:
-    return {
-        index for result in record.results for it in result.anomalies for index in it.operations
-    }
-
-
 def _options(plan: Plan) -> str:
     spec = plan.spec
     bugs = f" with the seeded bug {', '.join(spec.bugs)}" if spec.bugs else ""
@@ -111,8 +106,7 @@ def _options(plan: Plan) -> str:
     return clean(f"{words}{counted(len(plan.clients), 'client')}, seed {spec.seed}, {plan.runtime}")
 
 
-def _operation(item: Operation, record: RunRecord) -> tuple[str, str, str]:
-    plan = record.plan
+def _operation(item: Operation, plan: Plan | None, wrong: set[int]) -> tuple[str, str, str]:
     at = f" at {item.node}" if item.node else ""
     client = f"p{item.process}{at}"
     if item.final:
@@ -120,7 +114,7 @@ def _operation(item: Operation, record: RunRecord) -> tuple[str, str, str]:
     elif plan is not None:
         client = f"client {item.process % max(1, len(plan.clients))}{at}"
     key = "" if item.call.key is None else f" on {show(item.call.key)}"
-    cross = "  ✕" if item.index in _in_violation(record) else ""
+    cross = "  ✕" if item.index in wrong else ""
     return instant(item.start), clean(client), shorten(f"{item.words()}{key}{_end(item)}") + cross
 
 

@@ -44,9 +44,7 @@ LISTED = 20
 
 def totals(suite: Suite) -> str:
     """The number of runs with each outcome: ``37 passed, 2 broken``."""
-    words: Counter[str] = Counter()
-    for it in suite.combinations:
-        words.update(it.words)
+    words = sum((Counter(it.words) for it in suite.combinations), Counter[str]())
     return outcomes(dict(words.most_common()))
 
 

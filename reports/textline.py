@@ -78,9 +78,8 @@ class _Drawing:
         Different times have different columns, and every bar has room for its label.
         """
         operations = self.example.actors
-        instants = {shown.operation.start for shown in operations}
-        instants |= {a.operation.end for a in operations if a.operation.end is not None}
-        first, last = min(instants), max(instants)
+        instants = self.example.instants(operations)
+        first, last = instants[0], instants[-1]
         needs = []
         for shown in operations:
             item = shown.operation
@@ -88,9 +87,7 @@ class _Drawing:
             needs.append(Need(item.start, until, len(self._inner(shown))))
         for segment in self.example.lane:
             begins, ends = max(segment.start, first), _until(segment, last)
-            instants |= {begins, ends}
             needs.append(Need(begins, ends, len(self._state(segment)) + (3 if self.words else 2)))
-        needs = [need for need in needs if need.start < need.end]
         return scale(instants, needs, start=start, width=0, least=1)
 
     def _row(self, process: int, name: str, place: Scale) -> str:

@@ -6,8 +6,9 @@ what the key could hold at each time.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from markupsafe import Markup
 
@@ -59,12 +60,8 @@ def draw(example: Counterexample, name: str, *, context: bool = False) -> Markup
 
     With ``context`` it also shows other operations on the key at that time.
     """
-    bars = tuple(
-        sorted(
-            example.actors + (example.context if context else ()),
-            key=lambda shown: (shown.operation.start, shown.operation.index),
-        )
-    )
+    every = example.actors + (example.context if context else ())
+    bars = sorted(every, key=lambda shown: (shown.operation.start, shown.operation.index))
     layout = _layout(example, bars)
     picture = Picture(name, "ce")
     picture.raw(_definitions(name))
@@ -81,30 +78,24 @@ def draw(example: Counterexample, name: str, *, context: bool = False) -> Markup
     return picture.markup(layout.width, layout.height, "Counterexample timeline", description)
 
 
-def _layout(example: Counterexample, bars: tuple[ShownOperation, ...]) -> _Layout:
+def _layout(example: Counterexample, bars: Sequence[ShownOperation]) -> _Layout:
     rows = tuple(dict.fromkeys(shown.operation.process for shown in bars))
-    instants = _instants(example, bars)
+    instants = example.instants(bars)
     tail = max(_outside(shown, example) for shown in bars if shown.culprit or shown is bars[-1])
     tail = min(tail, 520.0)
     room = WIDTH - EDGE - FIRST - tail
     last = instants[-1]
     needs: list[Need] = []
-    for position, shown in enumerate(bars):
-        item = shown.operation
-        follower = next(
-            (later for later in bars[position + 1 :] if later.operation.process == item.process),
-            None,
-        )
-        if follower is not None:
-            wide = _outside(shown, example) + (0 if item.end is None else LEAST)
-            needs.append(Need(item.start, follower.operation.start, wide))
+    for process in rows:
+        for shown, follower in pairwise(it for it in bars if it.operation.process == process):
+            wide = _outside(shown, example) + (0 if shown.operation.end is None else LEAST)
+            needs.append(Need(shown.operation.start, follower.operation.start, wide))
     for segment in example.lane:
         end = segment.end
         if end is not None and end <= last and segment.start in instants:
             words = segment_words(segment.values, decisive=decisive(segment, example.actors))
             wide = text_width(shorten(words, 24), 13.5, bold=True) + 10
             needs.append(Need(segment.start, end, wide))
-    needs = [need for need in needs if need.start < need.end]
     found = scale(instants, needs, start=FIRST, width=room, least=LEAST)
     width = max(WIDTH, found.places[-1] + tail + EDGE)
     # Room for a line about each fault, and for the text above the bars of the first row.
@@ -113,19 +104,6 @@ def _layout(example: Counterexample, bars: tuple[ShownOperation, ...]) -> _Layou
     lane_y = bottom + 39.0 if example.lane else bottom + 8.0
     height = lane_y + (78.0 if example.lane else 62.0)
     return _Layout(found, rows, top, width, lane_y, height)
-
-
-def _instants(example: Counterexample, bars: tuple[ShownOperation, ...]) -> list[int]:
-    found = {shown.operation.start for shown in bars}
-    found |= {shown.operation.end for shown in bars if shown.operation.end is not None}
-    first, last = min(found), max(found)
-    for segment in example.lane:
-        found |= {
-            edge
-            for edge in (segment.start, segment.end)
-            if edge is not None and first < edge < last
-        }
-    return sorted(found)
 
 
 def _bar_label(shown: ShownOperation) -> str:
@@ -169,20 +147,16 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
         picture.text("small", FIRST, 20 + 19.0 * len(example.faults), words)
 
 
-def _talks_to(nodes: Iterable[str]) -> str:
-    names = ", ".join(nodes)
-    return names if OR_PEER in names else f"talks to {names}"
-
-
-def _draw_rows(picture: Picture, bars: tuple[ShownOperation, ...], layout: _Layout) -> None:
+def _draw_rows(picture: Picture, bars: Sequence[ShownOperation], layout: _Layout) -> None:
     for process in layout.rows:
         y = layout.row_y(process)
         mine = [shown.operation for shown in bars if shown.operation.process == process]
-        nodes = dict.fromkeys(clean(item.node) for item in mine if item.node is not None)
+        nodes = ", ".join(dict.fromkeys(item.node for item in mine if item.node))
         picture.line("row", LEFT, y, layout.start(mine[0]), y)
         picture.text("who", EDGE, y - 3 if nodes else y + 5, mine[0].who.removeprefix("the "))
         if nodes:
-            picture.text("small", EDGE, y + 13, shorten(_talks_to(nodes), 18))
+            words = nodes if OR_PEER in nodes else f"talks to {nodes}"
+            picture.text("small", EDGE, y + 13, shorten(words, 18))
 
 
 def _draw_edges(picture: Picture, example: Counterexample, layout: _Layout) -> None:
@@ -229,7 +203,9 @@ def _draw_bar(
     left, right, y = layout.start(item), layout.end(item), layout.row_y(item.process)
     width = max(right - left, 3.0)
     kind = "bad" if shown.culprit else ("beside" if shown.number is None else "op")
+    words = _bar_label(shown)
     if item.end is None:
+        words += " no answer"
         # Without an answer the operation has no end, so its bar has no right side.
         top, low = y - BAR / 2, y + BAR / 2
         picture.rect(f"fill {kind}", left, top, width, BAR)
@@ -239,11 +215,8 @@ def _draw_bar(
     if shown.culprit:
         box = {"x": left, "y": y - BAR / 2, "width": width, "height": BAR, "rx": 4.0}
         picture.add("rect", {"fill": f"url(#{picture.name}-hatch)", **box})
-    words = _bar_label(shown)
-    if item.end is None:
-        words += " no answer"
     wide = text_width(words, LABEL_SIZE, bold=True)
-    css = "label bad" if shown.culprit else ("label beside" if shown.number is None else "label")
+    css = "label" if kind == "op" else f"label {kind}"
     inside = not shown.culprit and (wide + 16 <= width or item.end is None)
     x = left + 8 if inside else right + 8
     anchor = "start"

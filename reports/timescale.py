@@ -59,7 +59,7 @@ def scale(
 
     Neighbouring positions are at least ``least`` apart, and each of the ``needs`` gets its width.
     The whole scale fills ``width``, or more if this is necessary. Each need must start and end at
-    one of the ``instants``.
+    one of the ``instants``. A need without a duration is ignored.
     """
     points = sorted(set(instants))
     gaps = [math.log1p((after - before) / MILLISECOND) for before, after in pairwise(points)]
@@ -69,7 +69,7 @@ def scale(
     for gap in gaps:
         places.append(places[-1] + least + spare * gap / total)
     where = {point: number for number, point in enumerate(points)}
-    for need in sorted(needs, key=lambda item: item.end):
+    for need in sorted((it for it in needs if it.start < it.end), key=lambda it: it.end):
         first, last = where[need.start], where[need.end]
         missing = need.width - (places[last] - places[first])
         if missing > 0:

@@ -162,7 +162,8 @@ def _assert_views(record: RunRecord, folder: Path) -> None:
     script = folder / "anomaly.sql"
     script.unlink(missing_ok=True)
     page = reports.write(report, folder).read_text()
-    Console(console).finish(report)
+    Console(console).verdict(report.record)
+    Console(console).details(report)
     data = json.loads(reports.json_line(record))
     junit = ET.parse(folder / "junit.xml")
     assert data["not_shown"] == []

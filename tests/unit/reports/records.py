@@ -15,11 +15,18 @@ from harness.core.run import Adequacy, Ending, RoleSpan, RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, LaneSegment, Verdict
+from harness.reports.console import Console
 from harness.runs.judge.cause import with_cause
 
 FOLDER = Path("runs/register-partition+kill+clock/20261123T143000Z-7312946")
 HOSTILE = "</script><img src=x onerror=alert(1)>"
 MINUTE = 60 * SECOND
+
+
+def finish(console: Console, run: RunRecord) -> None:
+    """Prints the last block of the output, as the commands do."""
+    console.verdict(run)
+    console.details(run)
 
 
 def ms(value: float) -> int:

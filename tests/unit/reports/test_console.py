@@ -98,7 +98,7 @@ def output_of(record: RunRecord, stream: Utf8, **env: str) -> str:
     console = Console(stream, env=env)
     for event in events(record):
         console(event)
-    console.finish(record)
+    records.finish(console, record)
     return stream.getvalue()
 
 
@@ -116,7 +116,7 @@ def test_plain_lines_without_utf8() -> None:
 def test_last_blocks(name: str) -> None:
     made = getattr(records, name)()
     stream = Utf8()
-    Console(stream, env={}).finish(made)
+    records.finish(Console(stream, env={}), made)
     golden.check(f"{name}.block.txt", stream.getvalue())
 
 
@@ -128,7 +128,7 @@ def test_sentences_replace_a_picture_that_does_not_fit(count: int) -> None:
     anomaly = replace(records.STALE, operations=indexes, culprit=indexes[-1], steps=steps, lane=())
     results = (replace(record.results[0], anomalies=(anomaly,)),)
     stream = Utf8()
-    Console(stream, env={}).finish(replace(record, results=results))
+    records.finish(Console(stream, env={}), replace(record, results=results))
     text = stream.getvalue()
     assert f"Step {count} of many. ✕ Legal here: 4." in text
     assert f"Step {count - 5} of many." in text
@@ -222,7 +222,7 @@ def test_a_second_run_starts_with_new_counts() -> None:
     for record in (records.valid(), records.valid()):
         for event in events(record):
             console(event)
-        console.finish(record)
+        records.finish(console, record)
     first, second = stream.getvalue().split("seed 7312946 ·")[1:3]
     counts = [re.findall(r"\d\d:\d\d\.\d{3}  running.*", part) for part in (first, second)]
     assert counts[0] == counts[1] != []
@@ -240,7 +240,7 @@ def test_no_value_becomes_a_command_or_a_control_sequence(text: str) -> None:
         for words in (text, f"::set-env::{text}", f"  ::x {text}", f"##[error]{text}"):
             console.say(words)
             console(Noted(0, words))
-        console.finish(record)
+        records.finish(console, record)
         for line in stream.getvalue().split("\n"):
             assert line.isprintable()
             assert not line.lstrip().startswith("::")
@@ -256,7 +256,7 @@ def test_markup_of_rich_is_text() -> None:
     console.close()
     assert f"[red]not red[/red] :boom: {HOSTILE}" in ESCAPES.sub("", stream.getvalue())
     hostile = Utf8(terminal=True)
-    Console(hostile, env={}).finish(records.hostile())
+    records.finish(Console(hostile, env={}), records.hostile())
     # The control sequence for a colour in the value is visible text.
     assert "\\x1b[31m\\u202e" in ESCAPES.sub("", hostile.getvalue())
     assert "\u202e" not in hostile.getvalue()
@@ -325,7 +325,7 @@ def test_the_panel_shows_the_live_check_until_the_final_check() -> None:
 def test_all_views_show_when_the_load_was_stopped() -> None:
     record = replace(records.stale_read(), noticed=NOTICED)
     stream = Utf8()
-    Console(stream, env={}).finish(record)
+    records.finish(Console(stream, env={}), record)
     words = "The load was stopped early because of a violation 5.0 s into the run."
     for text in (stream.getvalue(), junit.render(build(record)), html.render(build(record))):
         assert words in " ".join(text.split())

@@ -58,7 +58,7 @@ def test_the_console() -> None:
 
 def test_the_console_without_utf_8() -> None:
     stream = io.TextIOWrapper(io.BytesIO(), encoding="ascii")
-    Console(stream, env={}).finish(SKEW)
+    records.finish(Console(stream, env={}), SKEW)
     stream.seek(0)
     assert "read 3 -> []; append 4 7" in stream.read()
 
