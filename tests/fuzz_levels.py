@@ -19,7 +19,7 @@ from unittest.mock import patch
 from harness.checker import parse_model
 from harness.checker.levels import prepared
 from harness.checker.levels.counterexample import counterexample
-from harness.checker.levels.decide import satisfies, violation
+from harness.checker.levels.decide import violation
 from harness.checker.model import Model, State
 from harness.checker.models.initial_states import own_work
 from harness.checker.search.limits import Budget, LimitReached
@@ -218,9 +218,10 @@ def difference(operations: Sequence[Operation], model: Model) -> str | None:
     """Returns the first level that the core and the Python code decide differently, or None."""
     for level in LEVELS:
         with suppress(LimitReached):
-            in_core = satisfies(operations, model, level, Budget(Limits(time_s=0.1)))
+            in_core = violation(operations, model, level, Budget(Limits(time_s=0.1))) is None
             with without_core():
-                if in_core != satisfies(operations, model, level, Budget(Limits(time_s=0.1))):
+                in_python = violation(operations, model, level, Budget(Limits(time_s=0.1))) is None
+                if in_core != in_python:
                     return f"{level}: only the core finds that satisfied is {in_core}"
     return None
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
-from harness.checker.model import Choice, Model, Refused, State
+from harness.checker.model import Choice, Model, Refused, State, replayed
 from harness.checker.models.registry import parse_model
 from harness.checker.search.engines import by_python
 from harness.checker.search.limits import Budget, LimitReached
@@ -155,7 +155,7 @@ class LiveCheck:
         budget = _SearchBudget(self._limits, len(operations))
         budget.check()
         state = self._states[key] = self._replay(self._states.get(key, self._model.init), returned)
-        if not isinstance(state, _NO_STATE):
+        if not isinstance(state, (Refused, Choice)):
             return None
         problem = to_problem(tuple(operations.values()), self._model)
         found = by_python(problem, budget)
@@ -177,17 +177,9 @@ class LiveCheck:
         states are possible.
         """
         try:
-            for item in operations:
-                if isinstance(state, _NO_STATE):
-                    break
-                action = self._model.action(item)
-                state = state if action is None else self._model.step(state, action)
+            return replayed(self._model, state, operations)
         except (ValueError, TypeError):
             return Refused("unreadable")  # the search reports the cause
-        return state
-
-
-_NO_STATE = (Refused, Choice)
 
 
 class _SearchBudget(Budget):

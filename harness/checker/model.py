@@ -332,3 +332,21 @@ def maximal(sequences: Sequence[Text]) -> list[Text]:
         if not any(other[:length] == sequence for other in kept):
             kept.append(sequence)
     return kept
+
+
+def common_length(one: Sequence[Value], other: Sequence[Value]) -> int:
+    """The length of the longest common prefix of two lists."""
+    pairs = enumerate(zip(one, other, strict=False))
+    return next((at for at, (a, b) in pairs if a != b), min(len(one), len(other)))
+
+
+def replayed(
+    model: Model, state: State, operations: Sequence[Operation]
+) -> State | Refused | Choice:
+    """The state after operations in this order, or the first result of a step that is no state."""
+    for operation in operations:
+        if isinstance(state, (Refused, Choice)):
+            break
+        action = model.action(operation)
+        state = state if action is None else model.step(state, action)
+    return state

@@ -8,7 +8,7 @@ import pytest
 
 from harness.checker import parse_model
 from harness.checker.levels import window
-from harness.checker.levels.decide import satisfies
+from harness.checker.levels.decide import violation
 from harness.checker.levels.strength import WEAKER
 from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
@@ -37,8 +37,8 @@ def test_a_window_satisfies_only_levels_of_the_whole_history(
         for level in WEAKER if found else ():
             assert found is not None
             with suppress(LimitReached):
-                near = satisfies(*found, level, Budget(Limits()), limited=True)
-                whole = satisfies(operations, model, level, Budget(Limits()), limited=True)
+                near = violation(*found, level, Budget(Limits()), limited=True) is None
+                whole = violation(operations, model, level, Budget(Limits()), limited=True) is None
                 assert whole or not near, (seed, level)
                 seen[near, whole] += 1
     assert min(seen[True, True], seen[False, True], seen[False, False]) > 20

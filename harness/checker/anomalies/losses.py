@@ -31,7 +31,7 @@ from dataclasses import dataclass, replace
 
 from harness.core.columns import between, latest, of_form, samples
 from harness.core.findings import MISSING, VIOLATES_EVERY_LEVEL, WRONG_BALANCES
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import FIRST_FINAL, Operation, Outcome
 from harness.core.verdict import Anomaly
 
 READ_BACK = 3
@@ -82,6 +82,11 @@ def last_reads(reads: Sequence[Operation], changes: Sequence[Operation]) -> Sequ
 def successful(operations: Sequence[Operation]) -> Sequence[Operation]:
     """The operations that were acknowledged or answered."""
     return of_form(operations, lambda it: it.outcome is Outcome.OK and it.end is not None)
+
+
+def as_final(read: Operation) -> Operation:
+    """A copy of a read that counts as a final one."""
+    return replace(read, process=FIRST_FINAL + read.process % FIRST_FINAL)
 
 
 def node_of(read: Operation) -> str:

@@ -24,6 +24,9 @@ Longer operations, such as the read of a large set, are shortened.
 """
 
 
+_OUTCOMES = {Outcome.OK: "acknowledged", Outcome.FAIL: "refused", Outcome.INFO: "never answered"}
+
+
 def anomaly(
     kind: str,
     sentence: str,
@@ -64,13 +67,7 @@ def sentence_of(operation: Operation) -> str:
     if len(words) > LONGEST:
         words = f"{words[:LONGEST]}…"
     who = f"{operation.who.capitalize()} called {words}{in_key(operation.call.key)}"
-    match operation.outcome:
-        case Outcome.OK:
-            return f"{who}: acknowledged."
-        case Outcome.FAIL:
-            return f"{who}: refused."
-        case Outcome.INFO:
-            return f"{who}: never answered."
+    return f"{who}: {_OUTCOMES[operation.outcome]}."
 
 
 def result_of(

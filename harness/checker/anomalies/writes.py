@@ -50,8 +50,7 @@ def ending(operations: Sequence[Operation], most: int = 2**62) -> Sequence[Opera
     unsure = {*unanswered[-most:], *having(unanswered, "written", seen)[-most:]}
     values = {*map(written, unsure)}
     writers = distinct(having(done, "written", seen | values), "written")
-    reads = of_form(operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
-    dirty = having(reads, "result", values - {*map(written, writers)})
+    dirty = having(answered_reads(operations), "result", values - {*map(written, writers)})
     found = {*done[-1:], *late[-most:], *unsure, *writers, *dirty[-most:]}
     return sorted(found, key=lambda it: (it.start, it.index))
 
@@ -62,7 +61,7 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
     changed = 0
     for key, operations in keys.items():
         writes = [it for it in operations if it.call.f in WRITES]
-        reads = [it for it in operations if it.call.f in PLAIN_READS and it.outcome is Outcome.OK]
+        reads = [*answered_reads(operations)]
         final = [it for it in last_reads(reads, writes) if it.final]
         acknowledged = [it for it in writes if it.outcome is Outcome.OK]
         if not final or not acknowledged:
@@ -102,6 +101,11 @@ def losses(keys: Mapping[Value, Sequence[Operation]]) -> tuple[Loss, ...]:
     return summed(found, words)
 
 
+def answered_reads(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """The reads that returned the whole value of their key."""
+    return of_form(operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
+
+
 def may_be_last(write: Operation, last: Operation) -> bool:
     """Whether a write can be the last one in a legal order.
 
@@ -114,14 +118,14 @@ def may_be_last(write: Operation, last: Operation) -> bool:
 
 def written_value(write: Operation) -> Value:
     """The value of the key after a write."""
-    return None if write.call.f == "delete" else _or_none(written(write))
+    return None if write.call.f == "delete" else absent_if_empty(written(write))
 
 
 def read_value(read: Operation) -> Value:
     """The value that a read returned."""
-    return _or_none(read.result)
+    return absent_if_empty(read.result)
 
 
-def _or_none(value: Value) -> Value:
+def absent_if_empty(value: Value) -> Value:
     """Replaces the empty text by None, because some clients return it for a missing key."""
     return None if value == "" else value

@@ -8,7 +8,7 @@ from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import (
     ACCIDENT,
 )
-from harness.checker.checks.locks import FUNCTIONS, LeaseCheck
+from harness.checker.checks.locks import LeaseCheck
 from harness.core import causes, findings
 from harness.core.causes import Cause
 from harness.core.circumstances import (
@@ -88,7 +88,7 @@ def sent_again(record: RunRecord, anomaly: Anomaly) -> Cause | None:
 
 def expired_lock(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: a client lost its lock, but all fencing tokens are correct, as with leases."""
-    if anomaly.kind not in EXPIRED or not record.history.called().keys() <= FUNCTIONS:
+    if anomaly.kind not in EXPIRED or not record.history.called().keys() <= LeaseCheck.functions:
         return None
     if LeaseCheck().check(Evidence(record.history), Limits()).verdict is not Verdict.VALID:
         return None

@@ -15,10 +15,10 @@ from itertools import pairwise
 
 from harness.checker.anomalies.results import anomaly, of_key
 from harness.checker.checks.elements import GrowOnlyCheck
-from harness.checker.checks.grow_only import Element, GrowOnly, Read
+from harness.checker.checks.grow_only import Element, GrowOnly
+from harness.checker.model import common_length
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.operations import Operation
 from harness.core.values import show
 from harness.core.verdict import Anomaly
 
@@ -29,6 +29,7 @@ class AppendCheck(GrowOnlyCheck):
     name = "append"
     description = "A list has every acknowledged element once, and all clients see the same order."
     adds = "append"
+    functions = frozenset({adds, "read"})
 
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
         """Finds reads with different orders, and orders that contradict real time."""
@@ -45,18 +46,14 @@ def _different_orders(known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
         budget.check()
         if long.items[: len(short.items)] == short.items:
             continue
-        place = next(
-            place
-            for place, (one, other) in enumerate(zip(short.items, long.items, strict=False))
-            if one != other
-        )
+        place = common_length(short.items, long.items)
         early, late = sorted((short, long), key=lambda read: read.end)
-        then, now = show(early.items[place]), show(late.items[place])
+        then, now = early.items[place], late.items[place]
         yield anomaly(
             findings.ORDER_THAT_DIFFERS,
-            f"The read by {late.operation.who} has {now} at place {place + 1}"
-            f"{of_key(known.key)}, but the read by {early.operation.who} had {then} there.",
-            [*_appends(known, early, late, place), early.operation, late.operation],
+            f"The read by {late.operation.who} has {show(now)} at place {place + 1}"
+            f"{of_key(known.key)}, but the read by {early.operation.who} had {show(then)} there.",
+            [*known.additions(then, now), early.operation, late.operation],
         )
 
 
@@ -84,8 +81,3 @@ def _against_time(known: GrowOnly) -> Iterator[Anomaly]:
                 break
             if latest is None or element.start > latest.start:
                 latest = element
-
-
-def _appends(known: GrowOnly, early: Read, late: Read, place: int) -> list[Operation]:
-    values = (early.items[place], late.items[place])
-    return [known.elements[value].operation for value in values if value in known.elements]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from harness.checker.anomalies.results import counted, listed, result_of
 from harness.checker.checks.catching_up import CatchingUp
@@ -38,6 +38,8 @@ LEAST_CALLS = 3
 LEAST_TURNS = 10
 """If the node that serves changes this often, changes of the leader cannot explain it."""
 
+_HEALTHY = "it was running and connected to a majority"
+
 
 class AvailabilityCheck:
     """Reports a healthy majority, or a single node in it, that did not serve for too long.
@@ -67,144 +69,122 @@ class AvailabilityCheck:
             if window.until - window.since < bound:
                 continue
             checked += 1
-            found += _silent_nodes(writes, window, bound, catching_up)
-            found += _refusing_nodes(writes, window, bound, catching_up)
-            found += _nodes_without_reads(reads, writes, window, bound, catching_up)
-            for silence in _silences(writes, window):
-                longest = max(longest, silence[1] - silence[0])
-                for since, until in _standstills(*silence, window, bound, catching_up):
-                    sent = between(writes, "start", since, until - bound // 2 - 1)
-                    called = [it for it in sent if it.node in window.healthy]
-                    if len(called) >= LEAST_CALLS:
-                        found.append(_no_service(window, since, until, called))
+            period = _Period(writes, window, bound, catching_up)
+            found += [*period.silent_nodes(), *period.refusing_nodes()]
+            found += period.nodes_without_reads(reads)
+            for since, until in _silences(writes, window):
+                longest = max(longest, until - since)
+                found += period.no_service(since, until)
         scope = f"{counted(checked, 'period')} of at least {show_ms(bound)} with a healthy majority"
         figures = {"windows": checked, "longest_ms": longest // MILLISECOND, IDLE: not checked}
-        return result_of(self.name, iter(found), scope, None, figures)
+        return result_of(self.name, found, scope, None, figures)
 
 
-def _no_service(window: Window, since: int, until: int, called: Sequence[Operation]) -> Anomaly:
-    nodes = listed(sorted(window.healthy))
-    return _anomaly(
-        findings.NO_SERVICE,
-        f"No write was answered for {show_ms(until - since)}, although clients sent "
-        f"{counted(len(called), 'write')} to {nodes}, a healthy majority.",
-        called[0],
-        until,
-    )
+@dataclass(frozen=True, slots=True)
+class _Period:
+    """A window in which answers are due within ``bound`` nanoseconds."""
+
+    writes: Sequence[Operation]
+    window: Window
+    bound: int
+    catching_up: CatchingUp
+
+    def no_service(self, start: int, end: int) -> Iterator[Anomaly]:
+        """Finds the violations in a time in which no node answered a write."""
+        for since, until in self._standstills(start, end):
+            sent = between(self.writes, "start", since, until - self.bound // 2 - 1)
+            called = [it for it in sent if it.node in self.window.healthy]
+            if len(called) >= LEAST_CALLS:
+                nodes = listed(sorted(self.window.healthy))
+                sentence = (
+                    f"No write was answered for {show_ms(until - since)}, although clients sent "
+                    f"{counted(len(called), 'write')} to {nodes}, a healthy majority."
+                )
+                yield _anomaly(findings.NO_SERVICE, sentence, called[0], until)
+
+    def silent_nodes(self) -> Iterator[Anomaly]:
+        """Finds healthy nodes that answered no write for longer than ``bound``."""
+        for row in self._failures(self.writes, lambda it: it.outcome is Outcome.INFO):
+            yield from self._at_a_node(row, "did not answer", _HEALTHY)
+
+    def refusing_nodes(self) -> Iterator[Anomaly]:
+        """Finds healthy nodes that refused all writes for too long while others served.
+
+        A node may refuse if it has no link to the leader, or if only leaders serve in this system.
+        So all voters must be linked, and two other nodes must have served in turns.
+        """
+        if self.window.cut or self.window.healthy != self.window.voters:
+            return
+        for row in self._failures(self.writes, lambda it: not _is_served(it)):
+            refused, others = sum(it.outcome is Outcome.FAIL for it in row), self._served(row)
+            in_turns = _turns(others) and others[0].start + self.bound < others[-1].start
+            if refused >= LEAST_CALLS and in_turns:
+                although = "it was connected to all other nodes and they served"
+                yield from self._at_a_node(row, "served none of", although)
+
+    def nodes_without_reads(self, reads: Sequence[Operation]) -> Iterator[Anomaly]:
+        """Finds healthy nodes that served no read for too long, for no good reason.
+
+        Good reasons are that the node is catching up, or serves no writes either. Other rules judge
+        the writes. If there were no writes, the node must have served in turns with others before,
+        because only leaders serve in some systems.
+        """
+        if self.window.cut:
+            return
+        for failed in self._failures(reads, lambda it: it.outcome is not Outcome.OK):
+            own = [it for it in self._served(failed) if it.node == failed[0].node]
+            row = [it for it in failed if own and own[0].start <= it.start <= own[-1].start]
+            although = "it served writes"
+            written = between(self.writes, "start", failed[0].start, failed[-1].start)
+            since = written[-1].start if written else 0
+            earlier = between(reads, "start", 0, failed[0].start)
+            if len(row) < LEAST_CALLS and _turns([it for it in earlier if _is_served(it)]):
+                row = [it for it in failed if it.start > since]
+                although = _HEALTHY
+            yield from self._at_a_node(row, "served none of", although)
+
+    def _standstills(self, since: int, until: int) -> list[tuple[int, int]]:
+        """The parts of a period that exceed ``bound``, and in which no node caught up."""
+        if until - since <= self.bound:
+            return []
+        steps = (it for it in self.catching_up.steps(self.window) if since < it < until)
+        return [
+            it for it in itertools.pairwise([since, *steps, until]) if it[1] - it[0] > self.bound
+        ]
+
+    def _failures(
+        self, calls: Sequence[Operation], fails: Callable[[Operation], bool]
+    ) -> Iterator[list[Operation]]:
+        """Calls that all failed in a row at one healthy node, for longer than ``bound``."""
+        during = between(calls, "start", self.window.since, self.window.until - 1)
+        if sum(History(during).outcomes()[1:]) < LEAST_CALLS:
+            return
+        for node in sorted(self.window.healthy):
+            for failed, group in itertools.groupby((it for it in during if it.node == node), fails):
+                row = list(group)
+                if failed and len(row) >= LEAST_CALLS and row[-1].start - row[0].start > self.bound:
+                    yield row
+
+    def _at_a_node(self, row: Sequence[Operation], did: str, although: str) -> Iterator[Anomaly]:
+        """The violation by calls that failed at one node, unless a node was catching up."""
+        if len(row) >= LEAST_CALLS and self._standstills(row[0].start, row[-1].start):
+            node, unserved = str(row[0].node), "read" if row[0].call.function.reads else "write"
+            calls = f"{counted(len(row), unserved)} in {show_ms(row[-1].start - row[0].start)}"
+            sentence = f"{node} {did} {calls}, although {although}."
+            anomaly = _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
+            yield replace(anomaly, nodes=(node,), unserved=unserved)
+
+    def _served(self, row: Sequence[Operation]) -> list[Operation]:
+        """The writes that were served between the first and the last call of a row."""
+        return [
+            it
+            for it in between(self.writes, "start", row[0].start, row[-1].start)
+            if _is_served(it)
+        ]
 
 
 def _anomaly(kind: str, sentence: str, first: Operation, at_ns: int) -> Anomaly:
     return Anomaly(kind, sentence, (first.index,), first.index, (sentence,), at_ns=at_ns)
-
-
-def _standstills(
-    since: int, until: int, window: Window, bound: int, catching_up: CatchingUp
-) -> list[tuple[int, int]]:
-    """The parts of a period that are longer than ``bound``, and in which no node caught up."""
-    if until - since <= bound:
-        return []
-    steps = (it for it in catching_up.steps(window) if since < it < until)
-    return [it for it in itertools.pairwise([since, *steps, until]) if it[1] - it[0] > bound]
-
-
-def _failures(
-    calls: Sequence[Operation], window: Window, bound: int, fails: Callable[[Operation], bool]
-) -> Iterator[tuple[str, list[Operation]]]:
-    """Each healthy node with calls that all failed in a row, for longer than ``bound``."""
-    during = between(calls, "start", window.since, window.until - 1)
-    if sum(History(during).outcomes()[1:]) < LEAST_CALLS:
-        return
-    for node in sorted(window.healthy):
-        for failed, group in itertools.groupby((it for it in during if it.node == node), fails):
-            row = list(group)
-            if failed and len(row) >= LEAST_CALLS and row[-1].start - row[0].start > bound:
-                yield node, row
-
-
-def _stands_still(
-    row: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
-) -> bool:
-    return bool(_standstills(row[0].start, row[-1].start, window, bound, catching_up))
-
-
-def _at_a_node(sentence: str, row: Sequence[Operation]) -> Anomaly:
-    anomaly = _anomaly(findings.NO_SERVICE_AT_A_NODE, sentence, row[0], row[-1].start)
-    unserved = "read" if row[0].call.function.reads else "write"
-    return replace(anomaly, nodes=(str(row[0].node),), unserved=unserved)
-
-
-def _count(row: Sequence[Operation], noun: str) -> str:
-    return f"{counted(len(row), noun)} in {show_ms(row[-1].start - row[0].start)}"
-
-
-def _served(writes: Sequence[Operation], row: Sequence[Operation]) -> list[Operation]:
-    """The writes that were served between the first and the last call of a row."""
-    return [it for it in between(writes, "start", row[0].start, row[-1].start) if _is_served(it)]
-
-
-def _silent_nodes(
-    writes: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
-) -> Iterator[Anomaly]:
-    """Finds healthy nodes that answered no write for longer than ``bound`` (nanoseconds)."""
-    for node, row in _failures(writes, window, bound, lambda it: it.outcome is Outcome.INFO):
-        if _stands_still(row, window, bound, catching_up):
-            yield _at_a_node(
-                f"{node} did not answer {_count(row, 'write')}, although it was running and "
-                "connected to a majority.",
-                row,
-            )
-
-
-def _refusing_nodes(
-    writes: Sequence[Operation], window: Window, bound: int, catching_up: CatchingUp
-) -> Iterator[Anomaly]:
-    """Finds healthy nodes that refused all writes for longer than ``bound`` while others served.
-
-    A node may refuse if it has no link to the leader, or if only leaders serve in this system. So
-    all voters must be linked, and two other nodes must have served in turns.
-    """
-    if window.cut or window.healthy != window.voters:
-        return
-    for node, row in _failures(writes, window, bound, lambda it: not _is_served(it)):
-        refused, others = sum(it.outcome is Outcome.FAIL for it in row), _served(writes, row)
-        in_turns = _turns(others) and others[0].start + bound < others[-1].start
-        if refused >= LEAST_CALLS and in_turns and _stands_still(row, window, bound, catching_up):
-            yield _at_a_node(
-                f"{node} served none of {_count(row, 'write')}, although it was connected to all "
-                "other nodes and they served.",
-                row,
-            )
-
-
-def _nodes_without_reads(
-    reads: Sequence[Operation],
-    writes: Sequence[Operation],
-    window: Window,
-    bound: int,
-    catching_up: CatchingUp,
-) -> Iterator[Anomaly]:
-    """Finds healthy nodes that served no read for longer than ``bound``, for no good reason.
-
-    Good reasons are that the node is catching up, or serves no writes either. Other rules judge the
-    writes. If there were no writes, the node must have served in turns with others before, because
-    only leaders serve in some systems.
-    """
-    if window.cut:
-        return
-    for node, failed in _failures(reads, window, bound, lambda it: it.outcome is not Outcome.OK):
-        own = [it for it in _served(writes, failed) if it.node == node]
-        row = [it for it in failed if own and own[0].start <= it.start <= own[-1].start]
-        although = "it served writes"
-        written = between(writes, "start", failed[0].start, failed[-1].start)
-        since = written[-1].start if written else 0
-        earlier = between(reads, "start", 0, failed[0].start)
-        if len(row) < LEAST_CALLS and _turns([it for it in earlier if _is_served(it)]):
-            row = [it for it in failed if it.start > since]
-            although = "it was running and connected to a majority"
-        if len(row) >= LEAST_CALLS and _stands_still(row, window, bound, catching_up):
-            yield _at_a_node(
-                f"{node} served none of {_count(row, 'read')}, although {although}.", row
-            )
 
 
 def _turns(served: Sequence[Operation]) -> bool:

@@ -11,19 +11,16 @@ This is the bank test of Jepsen. A snapshot that sees only half of a transfer is
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from operator import add
 
-from harness.checker.anomalies.losses import Loss, last_reads, node_of, summed
+from harness.checker.anomalies.losses import Loss, last_reads, node_of, successful, summed
 from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, result_of
-from harness.checker.checks.grow_only import by_key
+from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.operations import Call, Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly, CheckResult
-
-FUNCTIONS = frozenset({"open", "transfer", "snapshot"})
 
 MOST_UNKNOWN = 10
 """If a bank has more unanswered transfers than this, its final balances are not checked.
@@ -35,7 +32,6 @@ FEW = 4
 """A violation lists the legal balances only if there are fewer of them than this."""
 
 
-@dataclass(frozen=True, slots=True)
 class Bank:
     """A bank: a set of accounts that a client creates with the operation ``open``.
 
@@ -43,34 +39,32 @@ class Bank:
         opened: the call of ``open``.
         names: the names of the accounts.
         balance: the initial balance of each account.
+        total: the sum of all accounts, which never changes.
         last: the snapshots that show the final balances.
         gone: the amount of money that is missing in every one of these snapshots.
     """
 
-    key: Value
-    operations: Sequence[Operation]
-    opened: Operation
-    names: tuple[Value, ...]
-    balance: int
-    last: tuple[Operation, ...]
-    gone: int
-
-    @property
-    def total(self) -> int:
-        """The sum of all accounts, which never changes."""
-        return len(self.names) * self.balance
+    def __init__(
+        self, operations: Sequence[Operation], opened: Operation, names: list[Value], balance: int
+    ) -> None:
+        self.key, self.operations, self.opened = opened.call.key, operations, opened
+        self.names, self.balance, self.total = tuple(names), balance, len(names) * balance
+        snapshots = [it for it in operations if it.call == Call("snapshot", self.key, self.names)]
+        changes = [it for it in operations if it.call.f != "snapshot"]
+        self.last = last_reads(snapshots, changes) if opened.outcome is Outcome.OK else ()
+        self.gone = max(0, min((self.total - sum(_balances(it)) for it in self.last), default=0))
 
 
-class BankCheck:
+class BankCheck(KeyCheck):
     """Finds totals that change, negative balances, and money or transfers that are lost."""
 
     name = "bank"
     description = "The total of all accounts never changes, and no balance is negative."
+    functions = frozenset({"open", "transfer", "snapshot"})
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+    def judge(self, keys: Keys, history: History, budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the size of all snapshots."""
-        operations = evidence.history.operations
-        done = [it.call.f for it in operations if it.outcome is Outcome.OK]
+        done = [it.call.f for it in history.operations if it.outcome is Outcome.OK]
         snapshots, moves = done.count("snapshot"), done.count("transfer")
         opened = done.count("open")
         scope = (
@@ -78,31 +72,24 @@ class BankCheck:
             f"{counted(opened, 'bank')}"
         )
         unknown = None if snapshots and moves else f"nothing to check: {scope}"
-        losses, found = flaws(operations, Budget(limits))
+        losses, found = flaws(keys, budget)
         figures = {"snapshots": snapshots, "transfers": moves, "banks": opened}
         return result_of(self.name, found, scope, unknown, figures, losses)
 
 
-def flaws(calls: Sequence[Operation], budget: Budget) -> tuple[Sequence[Loss], Iterator[Anomaly]]:
+def flaws(keys: Keys, budget: Budget) -> tuple[Sequence[Loss], Iterator[Anomaly]]:
     """The losses of all banks, and their impossible snapshots."""
-    banks = [bank for part in by_key(calls, FUNCTIONS).items() if (bank := _bank(*part))]
+    banks = [*filter(None, map(_bank, keys.values()))]
     return _losses(banks), (item for bank in banks for item in _wrong(bank, budget))
 
 
-def _bank(key: Value, operations: Sequence[Operation]) -> Bank | None:
-    """The bank with this key. None if no client called ``open`` for it."""
+def _bank(operations: Sequence[Operation]) -> Bank | None:
+    """The bank of one key. None if no client called ``open`` for it."""
     opened = next((it for it in operations if it.call.f == "open"), None)
     match opened and opened.call.value:
-        case (*some, int(balance)) if opened is not None:
-            names = tuple(some)
-        case _:
-            return None
-    snapshots = (it for it in operations if it.call == Call("snapshot", key, names))
-    last = tuple(last_reads([*snapshots], [it for it in operations if it.call.f != "snapshot"]))
-    if opened.outcome is not Outcome.OK:
-        last = ()
-    gone = min((len(names) * balance - sum(_balances(it)) for it in last), default=0)
-    return Bank(key, operations, opened, names, balance, last, max(0, gone))
+        case (*names, int(balance)) if opened is not None:
+            return Bank(operations, opened, names, balance)
+    return None
 
 
 def _losses(banks: Sequence[Bank]) -> tuple[Loss, ...]:
@@ -169,13 +156,8 @@ def _possible(bank: Bank) -> frozenset[Value]:
     for it in moves:
         match it.call.value:
             case (source, to, int(amount)):
-                moved = {
-                    tuple(
-                        held - amount * (name == source) + amount * (name == to)
-                        for name, held in zip(bank.names, balances, strict=True)
-                    )
-                    for balances in possible
-                }
+                change = [amount * ((name == to) - (name == source)) for name in bank.names]
+                moved = {tuple(map(add, balances, change)) for balances in possible}
                 possible = moved if it.outcome is Outcome.OK else possible | moved
     return frozenset(possible)
 
@@ -188,9 +170,7 @@ def _wrong(bank: Bank, budget: Budget) -> Iterator[Anomaly]:
     """
     budget.check()
     key, opened, names, total = bank.key, bank.opened, bank.names, bank.total
-    for snapshot in bank.operations:
-        if snapshot.call.f != "snapshot" or snapshot.outcome is not Outcome.OK:
-            continue
+    for snapshot in successful([it for it in bank.operations if it.call.f == "snapshot"]):
         held = _balances(snapshot)
         if set(snapshot.call.value if isinstance(snapshot.call.value, tuple) else ()) != set(names):
             continue

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from functools import partial
 from itertools import accumulate
 from typing import cast
 
@@ -31,18 +31,17 @@ from harness.checker.anomalies.losses import (
     summed,
 )
 from harness.checker.anomalies.results import anomaly, counted, result_of
-from harness.checker.checks.grow_only import by_key
+from harness.checker.checks.key_check import KeyCheck, Keys, Uncheckable
+from harness.checker.explain.contradictions import fewest_above
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import between, counts, having, of_form
-from harness.core.operations import Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import Anomaly, CheckResult
 
 ADDS = frozenset({"add", "increment"})
 """The functions that add their argument to a counter. Their result is ignored."""
-FUNCTIONS = ADDS | {"read"}
 
 LOOK_BACK = 4
 """Each read is compared with at most this many earlier reads, the latest ones."""
@@ -54,21 +53,21 @@ If there are more, only some of them are listed.
 """
 
 
-class CounterCheck:
+class CounterCheck(KeyCheck):
     """Finds additions that are lost, counted twice or never made. Counters begin at 0."""
 
     name = "counter"
     description = "A read counts all acknowledged additions, and nothing that was not added."
+    functions = ADDS | {"read"}
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+    def judge(self, keys: Keys, history: History, budget: Budget) -> CheckResult:
         """Runs the check, in O(n log n) for n operations."""
-        everything = evidence.history.operations
-        keys = by_key(everything, FUNCTIONS)
+        everything = history.operations
         for operation in everything:
             delta = operation.call.value
             if operation.call.f in ADDS and type(delta) is not int:
                 words = f"event {operation.index} adds {show(delta)}, which is not a whole number"
-                return CheckResult(self.name, Verdict.UNKNOWN, words)
+                raise Uncheckable(words)
         adds = sum(operation.call.f in ADDS for operation in everything)
         done = [operation.call.f for operation in everything if operation.outcome is Outcome.OK]
         reads = done.count("read")
@@ -77,12 +76,10 @@ class CounterCheck:
         if not acknowledged or not reads:
             found = f"{counted(acknowledged, 'acknowledged addition')}, {counted(reads, 'read')}"
             unknown = f"nothing to check: {found}"
-        budget = Budget(limits)
         delays: dict[int, int] = {}
-        counters = [count(key, some) for key, some in keys.items()]
         return result_of(
             self.name,
-            (item for known in counters for item in _wrong(known, budget, delays)),
+            (item for some in keys.items() for item in _Counter(*some).wrong(budget, delays)),
             f"{counted(adds, 'addition')} ({acknowledged:,} acknowledged) and "
             f"{counted(reads, 'read')} of {counted(len(keys), 'counter')}",
             unknown,
@@ -92,18 +89,13 @@ class CounterCheck:
         )
 
 
-@dataclass(frozen=True, slots=True)
 class _Sums:
     """Running totals: the sum of all deltas up to any given time."""
 
-    times: Sequence[int]
-    sums: Sequence[int]
-
-    @classmethod
-    def of(cls, pairs: Iterable[tuple[int, int]]) -> _Sums:
+    def __init__(self, pairs: Iterable[tuple[int, int]]) -> None:
         ordered = sorted(pairs)
-        deltas = accumulate((delta for _, delta in ordered), initial=0)
-        return cls([at for at, _ in ordered], list(deltas))
+        self.times = [at for at, _ in ordered]
+        self.sums = [*accumulate((delta for _, delta in ordered), initial=0)]
 
     def before(self, at: int) -> int:
         return self.sums[bisect_left(self.times, at)]
@@ -115,69 +107,6 @@ class _Sums:
 
     def until(self, at: int) -> int:
         return self.sums[bisect_right(self.times, at)]
-
-
-@dataclass(frozen=True, slots=True)
-class _Bounds:
-    """The lowest and highest values that a read may return, computed from running totals.
-
-    Attributes:
-        must_up, must_down: the totals of the positive and the negative numbers that were added by
-            acknowledged additions. An addition counts from its return on, because reads that begin
-            later must include it.
-        may_up, may_down: the same totals for all additions. An addition counts from its call on,
-            because reads that end later may include it.
-    """
-
-    must_up: _Sums
-    must_down: _Sums
-    may_up: _Sums
-    may_down: _Sums
-
-    @classmethod
-    def of(cls, adds: Sequence[tuple[Operation, int]]) -> _Bounds:
-        must = [(add.end, delta) for add, delta in adds if add.end is not None]
-        may = [(add.start, delta) for add, delta in adds]
-        return cls(
-            _Sums.of((at, max(0, delta)) for at, delta in must),
-            _Sums.of((at, min(0, delta)) for at, delta in must),
-            _Sums.of((at, max(0, delta)) for at, delta in may),
-            _Sums.of((at, min(0, delta)) for at, delta in may),
-        )
-
-    def lowest(self, start: int, end: int) -> int:
-        return self.must_up.before(start) + self.may_down.until(end)
-
-    def highest(self, start: int, end: int) -> int:
-        return self.must_down.before(start) + self.may_up.until(end)
-
-
-@dataclass(frozen=True, slots=True)
-class CounterHistory:
-    """The operations on one counter.
-
-    Attributes:
-        adds: the additions that were not refused, with the numbers that they add.
-        reads: the answered reads.
-        growing: whether no addition is negative.
-        lost: the amount that is missing in all of the last reads. 0 if one of them lacks nothing.
-    """
-
-    key: Value
-    adds: Sequence[tuple[Operation, int]]
-    reads: Sequence[Operation]
-    bounds: _Bounds
-    growing: bool
-    lost: int
-
-
-def count(key: Value, operations: Sequence[Operation]) -> CounterHistory:
-    """Collects the additions and reads of one counter."""
-    adds = [(it, cast("int", it.call.value)) for it in _additions(operations)]
-    reads = [it for it in successful(operations) if it.call.f == "read"]
-    growing = all(delta >= 0 for _, delta in adds)
-    lost = min((amount for amount, _ in _lacks(operations)), default=0)
-    return CounterHistory(key, adds, reads, _Bounds.of(adds), growing, lost)
 
 
 def _additions(operations: Sequence[Operation]) -> Sequence[Operation]:
@@ -209,7 +138,7 @@ def _lacks(operations: Sequence[Operation]) -> list[tuple[int, Operation]]:
     return lacks
 
 
-def losses(keys: Mapping[Value, Sequence[Operation]], acknowledged: int) -> tuple[Loss, ...]:
+def losses(keys: Keys, acknowledged: int) -> tuple[Loss, ...]:
     """A loss for each counter whose last reads are too low.
 
     The ``count`` of a loss is the smallest number of missing additions that explains it.
@@ -239,20 +168,6 @@ def losses(keys: Mapping[Value, Sequence[Operation]], acknowledged: int) -> tupl
     return summed(found, loss_words(acknowledged, "addition", last, least=True))
 
 
-def _more_than(value: int, begin: int, adds: Iterable[tuple[Operation, int]]) -> list[Operation]:
-    """The fewest additions that raise a counter from ``begin`` to more than ``value``.
-
-    If all of them were acknowledged before a read began, the read must not return ``value``.
-    """
-    shown: list[Operation] = []
-    for add, delta in sorted(adds, key=lambda pair: -pair[1]):
-        if begin > value:
-            break
-        begin += delta
-        shown.append(add)
-    return shown
-
-
 def _fewest(total: int, amounts: Mapping[int, int]) -> int:
     """The least number of additions whose sum is at least ``total``. All must be positive."""
     fewest = 0
@@ -262,56 +177,60 @@ def _fewest(total: int, amounts: Mapping[int, int]) -> int:
     return fewest
 
 
-def _wrong(known: CounterHistory, budget: Budget, delays: dict[int, int]) -> Iterator[Anomaly]:
-    """Finds impossible reads.
+class _Counter:
+    """Compares the reads of one counter with its additions, and with earlier reads."""
 
-    A read that is too low only because of a loss is left out, because the loss is reported already.
-
-    ``delays`` is filled with the index of each read that was too low → for how long it had been.
-    """
-    steps = _EarlierReads(known) if known.growing else None
-    for read in known.reads:
-        budget.check()
-        end = read.end or 0
-        found = steps.wrong(read, end) if steps else None
-        low, high = known.bounds.lowest(read.start, end), known.bounds.highest(read.start, end)
-        value = 0 if read.result is None else read.result
-        if known.growing and isinstance(value, int):
-            since = known.bounds.must_up.exceeded(value + known.lost)
-            if since is not None and since < read.start:
-                delays[read.index] = read.start - since
-        if found is not None:
-            yield found
-            continue
-        if not isinstance(value, int):
-            kind, why = findings.NOT_A_NUMBER, "which is not a whole number"
-        elif value < low - known.lost:
-            kind, why = findings.STALE_READ, f"but at least {low} had been acknowledged before"
-        elif value > high:
-            kind, why = findings.SURPLUS, f"but at most {high} can have been added by then"
-        else:
-            continue
-        legal = str(low) if low == high else f"{low} to {high}"
-        yield anomaly(kind, f"{_who(known.key, read)}, {why}.", [read], legal=(legal,))
-
-
-class _EarlierReads:
-    """Compares each read with earlier ones, on a counter that only grows."""
-
-    def __init__(self, known: CounterHistory) -> None:
-        self._key, self._bounds, self._lost = known.key, known.bounds, known.lost
-        self._adds = sorted(known.adds, key=lambda add: add[0].start)
-        self._starts = [add.start for add, _ in self._adds]
-        numbers = (read for read in known.reads if isinstance(read.result, int))
+    def __init__(self, key: Value, operations: Sequence[Operation]) -> None:
+        self._key = key
+        self._adds = adds = sorted(_additions(operations), key=lambda it: it.start)
+        self._growing = all(_delta(it) >= 0 for it in adds)
+        self._lost = min((amount for amount, _ in _lacks(operations)), default=0)
+        """The amount that is missing in all of the last reads."""
+        # Reads must include an addition from its return on, and may include it from its call on.
+        self._must_up = _Sums((it.end, max(0, _delta(it))) for it in adds if it.end is not None)
+        self._must_down = _Sums((it.end, min(0, _delta(it))) for it in adds if it.end is not None)
+        self._may_up = _Sums((it.start, max(0, _delta(it))) for it in adds)
+        self._may_down = _Sums((it.start, min(0, _delta(it))) for it in adds)
+        self._starts = self._may_up.times
+        self._answered = [it for it in successful(operations) if it.call.f == "read"]
+        numbers = (read for read in self._answered if isinstance(read.result, int))
         self._reads = sorted(numbers, key=lambda read: read.end or 0)
         self._ends = [read.end or 0 for read in self._reads]
         # For each read, the highest of all reads that ended until then. No later read may be lower.
-        self._highest: list[Operation] = []
-        for read in self._reads:
-            top = self._highest[-1] if self._highest else read
-            self._highest.append(read if _number(read) > _number(top) else top)
+        self._highest = [*accumulate(self._reads, partial(max, key=_number))]
 
-    def wrong(self, read: Operation, end: int) -> Anomaly | None:
+    def wrong(self, budget: Budget, delays: dict[int, int]) -> Iterator[Anomaly]:
+        """Finds impossible reads.
+
+        A read that is too low only because of a loss is left out, because the loss is reported.
+
+        ``delays`` gets the index of each read that was too low → for how long it had been.
+        """
+        for read in self._answered:
+            budget.check()
+            end = read.end or 0
+            low = self._must_up.before(read.start) + self._may_down.until(end)
+            high = self._must_down.before(read.start) + self._may_up.until(end)
+            value = 0 if read.result is None else read.result
+            if self._growing and isinstance(value, int):
+                since = self._must_up.exceeded(value + self._lost)
+                if since is not None and since < read.start:
+                    delays[read.index] = read.start - since
+            if self._growing and (found := self._contradicted(read, end)):
+                yield found
+                continue
+            if not isinstance(value, int):
+                kind, why = findings.NOT_A_NUMBER, "which is not a whole number"
+            elif value < low - self._lost:
+                kind, why = findings.STALE_READ, f"but at least {low} had been acknowledged before"
+            elif value > high:
+                kind, why = findings.SURPLUS, f"but at most {high} can have been added by then"
+            else:
+                continue
+            legal = str(low) if low == high else f"{low} to {high}"
+            yield anomaly(kind, f"{_who(self._key, read)}, {why}.", [read], legal=(legal,))
+
+    def _contradicted(self, read: Operation, end: int) -> Anomaly | None:
         """Returns an anomaly if an earlier read contradicts ``read``, otherwise None."""
         if not isinstance(read.result, int):
             return None
@@ -325,59 +244,50 @@ class _EarlierReads:
         return None
 
     def _too_low(self, before: Operation, read: Operation) -> Anomaly | None:
-        if _number(before) > self._bounds.may_up.until(before.end or 0):
+        if _number(before) > self._may_up.until(before.end or 0):
             return None  # The earlier read is wrong. It is reported as a surplus.
         first = bisect_right(self._starts, before.end or 0)
         last = bisect_left(self._starts, read.start)
-        between = [
-            (add, delta)
-            for add, delta in self._adds[first:last]
-            if add.end is not None and add.end < read.start
-        ]
-        least = _number(before) + sum(delta for _, delta in between)
+        since = between(self._adds[first:last], "end", high=read.start - 1)
+        least = _number(before) + sum(map(_delta, since))
         if _number(read) + self._lost >= least:
             return None
-        had = f"{_earlier(before, read)} had read {_number(before)} before"
         if _number(read) < _number(before):
-            words = f"{had}, and nothing was subtracted"
+            words = "nothing was subtracted"
             return self._anomaly(findings.COUNTER_GOING_BACK, [before, read], words, least)
-        shown = [add for add, delta in between if delta]
+        shown = [*filter(_delta, since)]
         if len(shown) > SHOWN:
-            shown = _more_than(_number(read), _number(before), between)
-        words = f"{had}, and {least - _number(before)} more had been acknowledged in between"
+            shown = fewest_above(_number(read) - _number(before), shown, _delta)
+        words = f"{least - _number(before)} more had been acknowledged in between"
         return self._anomaly(findings.STALE_READ, [before, *shown, read], words, least)
 
     def _too_high(self, before: Operation, read: Operation, end: int) -> Anomaly | None:
-        if _number(read) <= self._bounds.may_up.until(end):
+        if _number(read) <= self._may_up.until(end):
             return None  # If they contradict each other, the earlier read is too low.
         # All additions called before the end, except those that the earlier read must include.
-        since = self._bounds.may_up.until(end) - self._bounds.must_up.before(before.start)
+        since = self._may_up.until(end) - self._must_up.before(before.start)
         most = _number(before) + since
         if _number(read) <= most:
             return None
-        possible = [
-            add
-            for add, _ in self._adds[: bisect_right(self._starts, end)]
-            if add.end is None or add.end >= before.start
-        ]
-        had = f"{_earlier(before, read)} had read {_number(before)} before"
-        words = f"{had}, and at most {since} can have been added since"
-        operations = [before, *possible, read]
-        return self._anomaly(findings.SURPLUS, operations, words, most)
+        called = self._adds[: bisect_right(self._starts, end)]
+        possible = [add for add in called if add.end is None or add.end >= before.start]
+        words = f"at most {since} can have been added since"
+        return self._anomaly(findings.SURPLUS, [before, *possible, read], words, most)
 
     def _anomaly(self, kind: str, operations: list[Operation], words: str, bound: int) -> Anomaly:
-        read = operations[-1]
+        before, read = operations[0], operations[-1]
+        had = f"{'it' if before.process == read.process else before.who} had read {_number(before)}"
         legal = f"at most {bound}" if kind == findings.SURPLUS else f"at least {bound}"
-        sentence = f"{_who(self._key, read)}, but {words}."
+        sentence = f"{_who(self._key, read)}, but {had} before, and {words}."
         return anomaly(kind, sentence, operations, legal=(legal,))
+
+
+def _delta(add: Operation) -> int:
+    return cast("int", add.call.value)
 
 
 def _number(read: Operation) -> int:
     return read.result if isinstance(read.result, int) else 0
-
-
-def _earlier(before: Operation, read: Operation) -> str:
-    return "it" if before.process == read.process else before.who
 
 
 def _who(key: Value, read: Operation) -> str:

@@ -12,9 +12,15 @@ from dataclasses import replace
 
 from harness.checker.anomalies.losses import last_reads
 from harness.checker.anomalies.results import anomaly, counted, of_key
-from harness.checker.anomalies.writes import WRITES, may_be_last, read_value, written_value
+from harness.checker.anomalies.writes import (
+    WRITES,
+    answered_reads,
+    may_be_last,
+    read_value,
+    written_value,
+)
 from harness.core import findings
-from harness.core.operations import PLAIN_READS, Operation, Outcome
+from harness.core.operations import Operation, Outcome
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
 
@@ -30,17 +36,14 @@ def dirty_reads(keys: Mapping[Value, Sequence[Operation]]) -> Iterator[Anomaly]:
 
 def _dirty_read(key: Value, operations: Sequence[Operation]) -> Anomaly | None:
     writes = [it for it in operations if it.call.f in WRITES and it.outcome is not Outcome.FAIL]
-    reads = [it for it in operations if it.call.f in PLAIN_READS and it.outcome is Outcome.OK]
+    reads = [*answered_reads(operations)]
     final = [it for it in last_reads(reads, writes) if it.final]
     if not final:
         return None
     read = {read_value(it): it for it in reads if not it.final or it.node is None}
     done = {written_value(it) for it in writes if it.outcome is Outcome.OK}
-    effective = [
-        it
-        for it in writes
-        if it.outcome is Outcome.OK or (written_value(it) in read and written_value(it) not in done)
-    ]
+    only_read = read.keys() - done
+    effective = [it for it in writes if it.outcome is Outcome.OK or written_value(it) in only_read]
     last = max(effective, key=lambda it: it.start, default=None)
     if last is None or last.outcome is Outcome.OK:
         return None

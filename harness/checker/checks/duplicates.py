@@ -7,28 +7,24 @@ from __future__ import annotations
 
 from harness.checker.anomalies.results import counted, result_of
 from harness.checker.checks.elements import duplicates
-from harness.checker.checks.grow_only import by_key, growth
+from harness.checker.checks.grow_only import GrowOnly
+from harness.checker.checks.key_check import KeyCheck, Keys
+from harness.checker.search.limits import Budget
 from harness.core.columns import counts, of_form
 from harness.core.operations import History
-from harness.core.protocols import Evidence, Limits
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import CheckResult
 
 
-class DuplicateCheck:
+class DuplicateCheck(KeyCheck):
     """Finds elements that a read of a set returned more often than they were added."""
 
     name = "duplicates"
+    functions = frozenset({"add", "read"})
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+    def judge(self, keys: Keys, _history: History, _budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the size of all answers."""
-        found: list[Anomaly] = []
-        parts = by_key(evidence.history.operations, frozenset({"add", "read"}))
-        for key, operations in parts.items():
-            known = growth(key, operations, "add")
-            if isinstance(known, str):
-                return CheckResult(self.name, Verdict.UNKNOWN, known)
-            found += duplicates(known)
-        return result_of(self.name, iter(found), counted(len(parts), "key"), None, {})
+        found = (it for item in keys.items() for it in duplicates(GrowOnly(*item, "add")))
+        return result_of(self.name, found, counted(len(keys), "key"), None, {})
 
 
 def has_repeated_elements(history: History) -> bool:

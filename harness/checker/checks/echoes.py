@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 from harness.checker.anomalies.results import anomaly, counted, result_of
-from harness.checker.checks.grow_only import by_key
+from harness.checker.checks.key_check import KeyCheck, Keys
+from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.operations import Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import History, Outcome
 from harness.core.values import show
 from harness.core.verdict import CheckResult
 
 
-class EchoCheck:
+class EchoCheck(KeyCheck):
     """Finds answers that differ from the value that was sent."""
 
     name = "echo"
     description = "Every answer is equal to its request."
+    functions = frozenset({"echo"})
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
+    def judge(self, keys: Keys, _history: History, _budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the number of operations."""
-        keys = by_key(evidence.history.operations, frozenset({"echo"}))
         answered = [it for key in keys.values() for it in key if it.outcome is Outcome.OK]
         scope = counted(len(answered), "answer")
         wrong = (

@@ -7,22 +7,21 @@ the same time count as concurrent, so their order cannot cause a violation.
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import chain
 
 from harness.checker.anomalies.losses import Loss, loss_words, node_of, summed
 from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, repeated, result_of
-from harness.checker.checks.grow_only import GrowOnly, Read, by_key, growth
+from harness.checker.checks.grow_only import Element, GrowOnly, Read
+from harness.checker.checks.key_check import KeyCheck, Keys
 from harness.checker.search.limits import Budget
 from harness.core import findings
-from harness.core.operations import Operation
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import History, Operation
 from harness.core.units import show_ms
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import Anomaly, CheckResult
 
 MOST_UNSEEN = 0.1
 """At most this share of the elements may be acknowledged after the last read began.
@@ -35,10 +34,9 @@ NAMED = 8
 """The description of a loss names at most this many elements."""
 
 
-class GrowOnlyCheck(ABC):
+class GrowOnlyCheck(KeyCheck):
     """Finds lost, stale, duplicate and phantom elements for each key. Subclasses add rules."""
 
-    name: str
     adds: str
     """The function that adds an element."""
 
@@ -49,19 +47,13 @@ class GrowOnlyCheck(ABC):
         This is called only if no element is lost, missing, duplicate or phantom.
         """
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+    def judge(self, keys: Keys, history: History, budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the size of all answers."""
-        parts = by_key(evidence.history.operations, frozenset({self.adds, "read"}))
-        keys: list[GrowOnly] = []
-        for key, operations in parts.items():
-            known = growth(key, operations, self.adds)
-            if isinstance(known, str):
-                return CheckResult(self.name, Verdict.UNKNOWN, known)
-            keys.append(replace(known, timed=evidence.history.timed))
-        elements = sum(len(known.elements) for known in keys)
-        acknowledged = sum(len(known.acknowledged) for known in keys)
-        reads = sum(len(known.reads) for known in keys)
-        unseen = sum(not_read_again(known) for known in keys)
+        grown = [GrowOnly(*item, self.adds) for item in keys.items()]
+        elements = sum(len(known.elements) for known in grown)
+        acknowledged = sum(len(known.acknowledged) for known in grown)
+        reads = sum(len(known.reads) for known in grown)
+        unseen = sum(not_read_again(known) for known in grown)
         scope = (
             f"{counted(elements, 'element')} ({acknowledged:,} acknowledged) in "
             f"{counted(reads, 'read')} of {counted(len(keys), 'key')}"
@@ -74,11 +66,10 @@ class GrowOnlyCheck(ABC):
             if unseen > MOST_UNSEEN * acknowledged:
                 unknown = words
             scope = f"{scope}; {words}"
-        budget = Budget(limits)
         delays: dict[int, int] = {}
         return result_of(
             self.name,
-            (item for known in keys for item in self._wrong(known, budget, delays)),
+            (item for known in grown for item in self._wrong(known, budget, delays, history.timed)),
             scope,
             unknown,
             {
@@ -88,18 +79,21 @@ class GrowOnlyCheck(ABC):
                 "reads": reads,
                 "keys": len(keys),
             },
-            losses(keys, acknowledged),
+            losses(grown, acknowledged),
             delays,
         )
 
-    def _wrong(self, known: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterator[Anomaly]:
+    def _wrong(
+        self, known: GrowOnly, budget: Budget, delays: dict[int, int], timed: bool
+    ) -> Iterator[Anomaly]:
         """Finds all anomalies of one key except losses.
 
         :func:`out_of_order` and :meth:`own_rules` are used only if the other rules find nothing,
         because they would report the same elements again.
         """
         found = bool(known.lost or known.missing)
-        for item in chain(duplicates(known), phantoms(known), missing(known, budget, delays)):
+        lacking = missing(known, budget, delays, timed)
+        for item in chain(duplicates(known), phantoms(known), lacking):
             found = True
             yield item
         if not found:
@@ -120,8 +114,7 @@ def phantoms(growth: GrowOnly) -> Iterator[Anomaly]:
                 found.setdefault(value, []).append(read)
     for value, (read, *others) in found.items():
         if value in growth.elements:
-            element = growth.elements[value]
-            cause, other = "which was added only after the read", [element.operation]
+            cause, other = "which was added only after the read", growth.additions(value)
         elif value in growth.refused:
             other = [growth.refused[value]]
             cause = f"although the addition by {other[0].who} had been refused"
@@ -163,7 +156,9 @@ def _also(others: Sequence[object]) -> str:
     return f"; {counted(len(others), 'more read')} had the same error" if others else ""
 
 
-def missing(growth: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterator[Anomaly]:
+def missing(
+    growth: GrowOnly, budget: Budget, delays: dict[int, int], timed: bool
+) -> Iterator[Anomaly]:
     """Finds reads that lack elements that were known before they began.
 
     An element is known if it was acknowledged, or if an earlier read returned it. Elements that the
@@ -177,16 +172,9 @@ def missing(growth: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterato
         growth: the additions and reads of one key.
         budget: time and memory.
         delays: filled with the index of each stale read → how long the element had been known.
+        timed: whether the history has real times. If not, the sentences have no durations.
     """
-    known: dict[Value, tuple[int, Operation]] = {}
-    reported = growth.lost | growth.missing
-    for element in growth.elements.values():
-        if element.acknowledged is not None:
-            known[element.value] = (element.acknowledged, element.operation)
-    for read in growth.reads:
-        for value in read.present & growth.elements.keys():
-            if value not in known or read.end < known[value][0]:
-                known[value] = (read.end, read.operation)
+    known, reported = _first_known(growth), growth.lost | growth.missing
     first: dict[Value, Read] = {}
     again: set[Value] = set()
     stale: list[tuple[Read, list[Value]]] = []
@@ -218,38 +206,39 @@ def missing(growth: GrowOnly, budget: Budget, delays: dict[int, int]) -> Iterato
             delays[read.operation.index] = read.start - known[late[0]][0]
             found.append((read, late[0], len(late)))
     for read, value, count in sorted(found, key=lambda item: item[0].end):
-        shown = _missing(growth, value, known[value], read, count, again=value in again)
-        yield replace(shown, kind=findings.VANISHED_ELEMENT) if value in vanished else shown
+        (since, witness), added = known[value], growth.elements[value].operation
+        acknowledged = f"its addition by {witness.who} had been acknowledged"
+        why = acknowledged if witness is added else f"{witness.who} had read it"
+        before = f"{show_ms(read.start - since)} before" if timed else "before"
+        more = f"; it lacks {counted(count - 1, 'more element')}" if count > 1 else ""
+        yield anomaly(
+            findings.VANISHED_ELEMENT if value in vanished else findings.STALE_READ,
+            f"{_reader(read)} lacks {show(value)}{in_key(growth.key)}, although {why} {before} "
+            f"the read began{_later(growth, read, again=value in again)}{more}.",
+            [added, witness, read.operation],
+        )
 
 
-def _missing(
-    growth: GrowOnly,
-    value: Value,
-    known: tuple[int, Operation],
-    read: Read,
-    count: int,
-    *,
-    again: bool,
-) -> Anomaly:
-    since, witness = known
-    element = growth.elements[value]
-    before = f"{show_ms(read.start - since)} before" if growth.timed else "before"
-    before += " the read began"
-    if witness is element.operation:
-        why = f"although its addition by {witness.who} had been acknowledged {before}"
-    else:
-        why = f"although {witness.who} had read it {before}"
-    after = ""
+def _first_known(growth: GrowOnly) -> dict[Value, tuple[int, Operation]]:
+    """When each element was first acknowledged or read, and by which operation."""
+    known = {it.value: (it.acknowledged or 0, it.operation) for it in _acknowledged(growth)}
+    for read in growth.reads:
+        for value in read.present & growth.elements.keys():
+            if value not in known or read.end < known[value][0]:
+                known[value] = (read.end, read.operation)
+    return known
+
+
+def _acknowledged(growth: GrowOnly) -> Iterator[Element]:
+    return (it for it in growth.elements.values() if it.acknowledged is not None)
+
+
+def _later(growth: GrowOnly, read: Read, *, again: bool) -> str:
+    """A clause that says whether an element that a read lacks was read ``again``."""
     if again:
-        after = "; a later read returned it"
-    elif any(it.start > read.end for it in reversed(growth.reads)):
-        after = "; no later read returned it"
-    more = f"; it lacks {counted(count - 1, 'more element')}" if count > 1 else ""
-    return anomaly(
-        findings.STALE_READ,
-        f"{_reader(read)} lacks {show(value)}{in_key(growth.key)}, {why}{after}{more}.",
-        [element.operation, witness, read.operation],
-    )
+        return "; a later read returned it"
+    is_last = all(it.start <= read.end for it in reversed(growth.reads))
+    return "" if is_last else "; no later read returned it"
 
 
 def losses(keys: Sequence[GrowOnly], acknowledged: int) -> tuple[Loss, ...]:
@@ -264,8 +253,7 @@ def losses(keys: Sequence[GrowOnly], acknowledged: int) -> tuple[Loss, ...]:
                 at = {node_of(it.operation): len(lacks - it.present) for it in known.last}
                 worst = max(known.last, key=lambda it: (len(lacks - it.present), it.start))
                 shown = _lacking(kind, known, lacks - worst.present, worst)
-                changes = tuple(known.elements[value].operation for value in lacks)
-                found.append(Loss(len(lacks), shown, at, changes))
+                found.append(Loss(len(lacks), shown, at, tuple(known.additions(*lacks))))
     last = (read.operation for known in keys for read in known.last)
     return summed(found, loss_words(acknowledged, "addition", last))
 
@@ -293,10 +281,7 @@ def out_of_order(growth: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
     The earlier element was acknowledged before the addition of the later one began. So a read that
     contains the later element must contain the earlier one as well.
     """
-    acknowledged = sorted(
-        (element for element in growth.elements.values() if element.acknowledged is not None),
-        key=lambda element: element.acknowledged or 0,
-    )
+    acknowledged = sorted(_acknowledged(growth), key=lambda it: it.acknowledged or 0)
     for read in growth.reads:
         budget.check()
         inside = [growth.elements[value] for value in read.present & growth.elements.keys()]
@@ -323,8 +308,7 @@ def not_read_again(growth: GrowOnly) -> int:
     No read would show that they are lost.
     """
     last = max((read.start for read in growth.reads), default=-1)
-    ends = (element.acknowledged for element in growth.elements.values())
-    return sum(1 for end in ends if end is not None and end >= last)
+    return sum((it.acknowledged or 0) >= last for it in _acknowledged(growth))
 
 
 def _reader(read: Read) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from typing import TypeAlias
 
@@ -17,6 +16,7 @@ from harness.checker.anomalies.losses import Loss, successful
 from harness.checker.anomalies.results import result_of
 from harness.checker.checks import banks, counters, elements, grow_only, queues
 from harness.checker.checks.dirty_reads import dirty_reads
+from harness.checker.checks.key_check import Uncheckable
 from harness.checker.models.guess import guess
 from harness.checker.models.registry import loss_checks
 from harness.checker.search.limits import Budget
@@ -72,9 +72,11 @@ def _of_registers(history: History, _suspects: Sequence[Operation], _budget: Bud
 def _of_elements(
     adds: str, history: History, suspects: Sequence[Operation], budget: Budget
 ) -> Found:
-    endings = (grow_only.ending(*item, adds) for item in by_key(suspects).items())
-    grown = [replace(it, timed=history.timed) for it in endings if not isinstance(it, str)]
-    lacking = (it for known in grown for it in elements.missing(known, budget, {}))
+    grown = []
+    for item in by_key(suspects).items():
+        with suppress(Uncheckable):
+            grown.append(grow_only.ending(*item, adds))
+    lacking = (it for known in grown for it in elements.missing(known, budget, {}, history.timed))
     vanished = (it for it in lacking if it.kind == findings.VANISHED_ELEMENT)
     if not any(it.lost or it.missing for it in grown):
         return (), vanished
@@ -99,19 +101,22 @@ def _of_counters(history: History, suspects: Sequence[Operation], _budget: Budge
 
 
 def _of_queues(history: History, _suspects: Sequence[Operation], _budget: Budget) -> Found:
-    endings = [queues.ending(*item) for item in by_key(history.operations).items()]
-    flows = [it for it in endings if not isinstance(it, str)]
-    return queues.losses(
-        flows if len(flows) == len(endings) else (), len(_acknowledged(history))
-    ), ()
+    flows = []
+    with suppress(Uncheckable):
+        flows = [queues.ending(*item) for item in by_key(history.operations).items()]
+    return queues.losses(flows, len(_acknowledged(history))), ()
+
+
+def _of_banks(history: History, _suspects: Sequence[Operation], budget: Budget) -> Found:
+    return banks.flaws(by_key(history.operations), budget)
 
 
 _CHECKS: Mapping[str, tuple[frozenset[str], LossCheck]] = {
     "register": (writes.FUNCTIONS, _of_registers),
     "set": (frozenset({"add", "read"}), partial(_of_elements, "add")),
     "append": (frozenset({"append", "read"}), _of_lists),
-    "counter": (counters.FUNCTIONS, _of_counters),
-    "queue": (queues.FUNCTIONS, _of_queues),
-    "bank": (banks.FUNCTIONS, lambda history, _, budget: banks.flaws(history.operations, budget)),
+    "counter": (counters.CounterCheck.functions, _of_counters),
+    "queue": (queues.QueueCheck.functions, _of_queues),
+    "bank": (banks.BankCheck.functions, _of_banks),
 }
 """The loss checks by name, each with the functions that it knows."""

@@ -11,6 +11,7 @@ from dataclasses import replace
 from math import inf
 
 from harness.checker.anomalies import writes
+from harness.checker.anomalies.losses import as_final
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.sets import SetCheck
@@ -19,7 +20,7 @@ from harness.core import findings
 from harness.core.columns import by_key
 from harness.core.errors import UsageError
 from harness.core.isolation import describe_level
-from harness.core.operations import FIRST_FINAL, OR_PEER, PLAIN_READS, Operation, Outcome
+from harness.core.operations import OR_PEER, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.replicas import SETTLED_NS, Copy, copies, difference_words, differences
 from harness.core.units import show_ms
@@ -76,8 +77,7 @@ def _flaws(
         if key in agreed:
             changes = [it for it in some if it.call.f not in PLAIN_READS]
             kept += _binding(changes, some, agreed[key][0].value) if are_registers else changes
-            reads = (it.read for it in agreed[key])
-            kept += (replace(it, process=FIRST_FINAL + it.process % FIRST_FINAL) for it in reads)
+            kept += (as_final(it.read) for it in agreed[key])
     kept.sort(key=lambda it: (it.start, it.index))
     if are_registers:
         yield from result_of("", (), "", None, {}, writes.losses(writes.endings(kept))).anomalies
@@ -138,7 +138,7 @@ def _invented(evidence: Evidence) -> Iterator[Anomaly]:
         for it in some:
             if it.call.f in writes.WRITES and it.outcome is not Outcome.FAIL:
                 begun.setdefault(writes.written_value(it), it.start)
-        reads = (it for it in some if it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
+        reads = writes.answered_reads(some)
         wrong = [it for it in reads if begun.get(writes.read_value(it), inf) > (it.end or 0)]
         if wrong and model.initial_states is not None and wrong[0].result not in begun:
             wrong = [it for it in wrong if it.result != wrong[0].result]

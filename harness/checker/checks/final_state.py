@@ -12,15 +12,15 @@ from collections.abc import Collection, Iterator, Sequence, Set
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.checker.anomalies.losses import KINDS, LOAD_READS, READ_BACK
-from harness.checker.anomalies.writes import WRITES
+from harness.checker.anomalies.losses import KINDS, LOAD_READS, READ_BACK, as_final
+from harness.checker.anomalies.writes import WRITES, answered_reads
 from harness.checker.checks import endings
 from harness.checker.checks.linearizability import check, with_violations
 from harness.checker.checks.stale_reads import delays
 from harness.checker.models.registry import ANY, loss_checks
 from harness.core import findings
 from harness.core.columns import by_key
-from harness.core.operations import FIRST_FINAL, PLAIN_READS, History, Operation, Outcome
+from harness.core.operations import PLAIN_READS, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value
@@ -105,14 +105,12 @@ def _counted(
 def _by_model(evidence: Evidence, limits: Limits) -> CheckResult:
     """Finds losses with any model: all final reads of a key agree, and their answer is too old."""
     history = evidence.history
-    answers: dict[Value, set[Value]] = {}
-    for it in history.operations:
-        if it.final and it.call.f in PLAIN_READS and it.outcome is Outcome.OK:
-            answers.setdefault(it.call.key, set()).add(it.result)
+    final = by_key([it for it in answered_reads(history.operations) if it.final])
+    agreed = {key for key, reads in final.items() if len({it.result for it in reads}) == 1}
     kept = [
         it
         for it in history.operations
-        if len(answers.get(it.call.key, ())) == 1
+        if it.call.key in agreed
         and it.outcome is not Outcome.FAIL
         and (it.final or it.call.f not in PLAIN_READS)
     ]
@@ -131,10 +129,8 @@ def _asked_everywhere(operations: Sequence[Operation], nodes: Set[str | None]) -
     """
     final = [it for it in operations if it.final]
     refusing = {it.node for it in final} - {it.node for it in final if it.outcome is Outcome.OK}
-    asked: dict[Value, set[str | None]] = {}
-    for it in final:
-        asked.setdefault(it.call.key, {*refusing}).add(it.node)
-    return {key for key, where in asked.items() if where >= nodes}
+    asked = by_key(final).items()
+    return {key for key, reads in asked if {it.node for it in reads} >= nodes - refusing}
 
 
 def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operation], set[Value]]:
@@ -152,23 +148,17 @@ def _with_final_reads(operations: Sequence[Operation]) -> tuple[Sequence[Operati
     for one, two in pairwise(it for it in operations if it.start > last):
         if two.start - one.start > PAUSE * (one.start - operations[0].start):
             last = one.start
-    readers: dict[Value, set[int]] = {}
-    for it in operations:
-        if it.start > last and it.outcome is Outcome.OK:
-            readers.setdefault(it.call.key, set()).add(it.process)
-    final = proven = {key for key, processes in readers.items() if len(processes) > 1}
+    reads = by_key([it for it in operations if it.start > last and it.outcome is Outcome.OK])
+    final = proven = {key for key, some in reads.items() if len({it.process for it in some}) > 1}
     changed = {it.call.key for it in changes if it.outcome is Outcome.OK}
     registers = all(it.call.f in WRITES for it in changes)
-    if changed <= readers.keys() and (len(changed) >= READ_BACK or not registers):
+    if changed <= reads.keys() and (len(changed) >= READ_BACK or not registers):
         final = changed | final
         if not any(_observes(it) and it.start <= last for it in operations):
             # The test reads only to find lost data, as Jepsen's test of sets does.
             proven = final
     operations = [
-        replace(it, process=FIRST_FINAL + it.process % FIRST_FINAL)
-        if it.start > last and it.call.key in final
-        else it
-        for it in operations
+        as_final(it) if it.start > last and it.call.key in final else it for it in operations
     ]
     if nodes := {it.node for it in operations} - {None}:
         proven = _asked_everywhere(operations, nodes)

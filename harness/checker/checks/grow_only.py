@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Sequence, Set
 from dataclasses import dataclass, replace
 
 from harness.checker.anomalies.losses import last_reads, successful
-from harness.core import columns
-from harness.core.columns import distinct, having, latest, of_form, samples, unlisted
-from harness.core.errors import UsageError
+from harness.checker.checks.key_check import Uncheckable
+from harness.core.columns import distinct, having, latest, of_form, unlisted
 from harness.core.operations import Operation, Outcome
 from harness.core.values import Value, show
 
@@ -43,85 +42,62 @@ class Read:
     end: int
 
 
-@dataclass(frozen=True, slots=True)
 class GrowOnly:
     """The additions and reads of one key.
 
     Attributes:
+        acknowledged: the acknowledged elements.
         refused: elements of refused calls. Another call may have added them.
         last: the reads that show the final state
             (:func:`~harness.checker.anomalies.losses.last_reads`).
         lost: acknowledged elements that are in none of the last reads.
         missing: acknowledged elements that are in some of the last reads, but not in all.
-        timed: whether the history has real times. If not, the sentences have no durations.
         others: the number of acknowledged elements that :func:`ending` has left out.
     """
 
-    key: Value
-    elements: Mapping[Value, Element]
-    refused: Mapping[Value, Operation]
-    reads: tuple[Read, ...]
-    last: tuple[Read, ...] = ()
-    lost: frozenset[Value] = frozenset()
-    missing: frozenset[Value] = frozenset()
-    timed: bool = True
-    others: int = 0
+    def __init__(
+        self, key: Value, operations: Sequence[Operation], adds: str, only: Set[Value] | None = None
+    ) -> None:
+        """``adds`` is the function that adds. Of the results, ``only`` some values may count.
 
-    @property
-    def acknowledged(self) -> frozenset[Value]:
-        """The acknowledged elements."""
-        return frozenset(
-            value for value, known in self.elements.items() if known.acknowledged is not None
-        )
-
-
-def by_key(
-    operations: Sequence[Operation], functions: frozenset[str]
-) -> Mapping[Value, Sequence[Operation]]:
-    """The operations of each key, in the order in which the keys first appear.
-
-    Raises:
-        UsageError: an operation is not one of ``functions``. It cannot be ignored, because it may
-            have changed the object, and correct reads would look wrong.
-    """
-    for operation in samples(operations):
-        if operation.call.f not in functions:
-            known = ", ".join(sorted(functions))
-            raise UsageError(
-                f"event {operation.index} is a {operation.call.f!r}; this check has only: {known}"
-            )
-    return columns.by_key(operations)
-
-
-def growth(
-    key: Value, operations: Sequence[Operation], adds: str, only: Set[Value] | None = None
-) -> GrowOnly | str:
-    """Collects the additions and reads of one key. Of the results, ``only`` some values may count.
-
-    Returns:
-        The additions and reads, or an error message if a read did not return a list of elements.
-    """
-    elements: dict[Value, Element] = {}
-    refused: dict[Value, Operation] = {}
-    reads: list[Read] = []
-    for operation in operations:
-        call = operation.call
-        if call.f == adds:
-            if operation.outcome is Outcome.FAIL:
-                refused.setdefault(call.value, operation)
+        Raises:
+            Uncheckable: a read did not return a list of elements.
+        """
+        self.key, self.others = key, 0
+        changes = [it for it in operations if it.call.f == adds]
+        reads = successful([it for it in operations if it.call.f != adds])
+        self.elements: dict[Value, Element] = {}
+        self.refused: dict[Value, Operation] = {}
+        for it in changes:
+            if it.outcome is Outcome.FAIL:
+                self.refused.setdefault(it.call.value, it)
             else:
-                elements[call.value] = _added(elements.get(call.value), operation)
-        elif operation.outcome is Outcome.OK and operation.end is not None:
-            items = () if operation.result is None else operation.result
-            if not isinstance(items, tuple):
-                return f"a read returned {show(items)}, which is not a list of elements"
-            items = items if only is None else tuple(filter(only.__contains__, items))
-            reads.append(Read(operation, items, frozenset(items), operation.start, operation.end))
-    return _with_losses(GrowOnly(key, elements, refused, tuple(reads)), operations, adds)
+                self.elements[it.call.value] = _added(self.elements.get(it.call.value), it)
+        self.acknowledged = frozenset(it.call.value for it in successful(changes))
+        self.reads = [_read(it, only) for it in reads]
+        chosen = {it.index for it in last_reads(reads, changes)}
+        self.last = [it for it in self.reads if it.operation.index in chosen]
+        somewhere = frozenset[Value]().union(*(it.present for it in self.last))
+        # Reads that are not final may have begun before the last addition was acknowledged.
+        everywhere = somewhere.intersection(*(it.present for it in self.last if it.operation.final))
+        self.lost = self.acknowledged - somewhere if self.last else frozenset()
+        self.missing = self.acknowledged & somewhere - everywhere
+
+    def additions(self, *values: Value) -> list[Operation]:
+        """The first call that adds each of some values, if there is one."""
+        return [self.elements[it].operation for it in values if it in self.elements]
 
 
-def ending(key: Value, operations: Sequence[Operation], adds: str) -> GrowOnly | str:
-    """Like :func:`growth`, but only with the elements that may be lost, missing or vanished.
+def _read(operation: Operation, only: Set[Value] | None) -> Read:
+    items = () if operation.result is None else operation.result
+    if not isinstance(items, tuple):
+        raise Uncheckable(f"a read returned {show(items)}, which is not a list of elements")
+    items = items if only is None else tuple(filter(only.__contains__, items))
+    return Read(operation, items, frozenset(items), operation.start, operation.end or 0)
+
+
+def ending(key: Value, operations: Sequence[Operation], adds: str) -> GrowOnly:
+    """A key with only the elements that may be lost, missing or vanished.
 
     The element that was acknowledged last stays too, because it decides which reads are the last.
     """
@@ -135,30 +111,9 @@ def ending(key: Value, operations: Sequence[Operation], adds: str) -> GrowOnly |
     elif last:
         kept += unlisted(done, last)
     values = {it.call.value for it in kept}
-    known = growth(key, [*having(calls, "written", values), *reads], adds, values)
-    if isinstance(known, str):
-        return known
-    return replace(known, others=len(distinct(done, "written")) - len(known.acknowledged))
-
-
-def _with_losses(known: GrowOnly, operations: Sequence[Operation], adds: str) -> GrowOnly:
-    """Fills in ``last``, ``lost`` and ``missing``, which depend on the last reads."""
-    changes = [it for it in operations if it.call.f == adds]
-    chosen = {it.index for it in last_reads([read.operation for read in known.reads], changes)}
-    last = tuple(read for read in known.reads if read.operation.index in chosen)
-    if not last:
-        return known
-    somewhere = frozenset[Value]().union(*(read.present for read in last))
-    # Reads that are not final may have begun before the last addition was acknowledged.
-    final = [read.present for read in last if read.operation.final]
-    everywhere = somewhere.intersection(*final)
-    acknowledged = known.acknowledged
-    return replace(
-        known,
-        last=last,
-        lost=acknowledged - somewhere,
-        missing=acknowledged & somewhere - everywhere,
-    )
+    known = GrowOnly(key, [*having(calls, "written", values), *reads], adds, values)
+    known.others = len(distinct(done, "written")) - len(known.acknowledged)
+    return known
 
 
 def _added(known: Element | None, operation: Operation) -> Element:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias, TypeVar, cast
 
 from harness.checker.anomalies.results import counted, in_key, listed
-from harness.checker.anomalies.writes import ending, losses
+from harness.checker.anomalies.writes import answered_reads, ending, losses
 from harness.checker.checks.stale_reads import delays
 from harness.checker.explain.violation import Violation
 from harness.checker.model import Action, Model, State
@@ -22,7 +22,7 @@ from harness.core.columns import having, of_form, samples
 from harness.core.errors import UsageError, unknown
 from harness.core.extras import Extras
 from harness.core.findings import INVENTED, LOST_WRITE, STALE_READ, Severity, finding
-from harness.core.operations import PLAIN_READS, History, Operation, Outcome
+from harness.core.operations import PLAIN_READS, History, Outcome
 from harness.core.protocols import Limits
 from harness.core.values import Value, show
 from harness.core.verdict import (
@@ -166,28 +166,21 @@ def check(  # noqa: C901
     explain = explain or promise != LINEARIZABLE
     judged = judge_all(history, model, budget, engine, complete=explain)
     took = (time.perf_counter() - began) * 1e3
-    if promise == LINEARIZABLE and (bare := _unexplained(judged)):
-        result = _result(history, model, judged, bare, took, 0)
+    result = _result(history, model, judged, took)
+    if promise == LINEARIZABLE and result.anomalies:
         if not explain:
             return replace(result, history=history, model=model)
         if on_violation:
             on_violation(plain_result(result))
     limits = explaining(limits)
     extras = Extras(limits, len(history))
-    anomalies, partial, stale = _explained(judged, model, extras, timed=history.timed)
-    explained = (time.perf_counter() - began) * 1e3 - took
-    result = _result(history, model, judged, anomalies, took, explained)
-    if anomalies and len(stale) > 1:
-        reads = len(of_form(history.operations, _is_answered_read))
-        figures = {"reads": reads, "stale_read": len(stale), "stale_by_ns": max(stale.values())}
-        result = replace(result, figures={**result.figures, **figures})
+    if result.anomalies:
+        explained = functools.partial(_explain, result, judged, history, model, extras)
+        result = extras.attempt(_DESCRIPTION, explained, result)
+    anomalies, explain_ms = result.anomalies, round((time.perf_counter() - began) * 1e3 - took, 3)
     # Each key without a legal order may have a loss, even if its search reached a limit.
     keys = [cast("Value", item.key) for item in judged if item.witness is None]
-    if (
-        losses is not None
-        and keys
-        and (lost := extras.attempt("list of losses", lambda: losses(keys), ()))
-    ):
+    if losses and keys and (lost := extras.attempt("list of losses", lambda: losses(keys), ())):
         result = with_violations(result, (*lost, *anomalies))
     if levels == "unless lost" and promise == LINEARIZABLE and lost_or_wrong(result.anomalies):
         levels = "never"
@@ -210,12 +203,11 @@ def check(  # noqa: C901
         if _DESCRIPTION in extras.missing and result.verdict is Verdict.VALID:
             words = "it was not decided whether a read returned data that was never written"
             result = replace(result, verdict=Verdict.UNKNOWN, reason=words, limit=_DESCRIPTION)
-    if extras.missing:
-        result = replace(result, figures={**result.figures, **extras.figures()})
+    figures = {**result.figures, "explain_ms": explain_ms, **extras.figures()}
     witness = {it.key: (*it.witness,) if orders else () for it in judged if it.witness is not None}
     assumed = {item.key: item.assumed.init for item in judged if item.assumed is not None}
     return replace(
-        result, witness=witness, partial=partial, assumed=assumed, history=history, model=model
+        result, figures=figures, witness=witness, assumed=assumed, history=history, model=model
     )
 
 
@@ -236,21 +228,6 @@ def _with_invented(result: Linearizability, anomalies: Sequence[Anomaly]) -> Lin
     named = {it.key for it in invented}
     others = (it for it in result.anomalies if it.key not in named)
     return with_violations(result, (*invented, *others)) if invented else result
-
-
-def _explained(
-    judged: Sequence[Judged], model: Model, extras: Extras, *, timed: bool
-) -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]], Mapping[int, int]]:
-    """The results of :func:`_explain` and :func:`_stale_reads`, or else only the culprits."""
-    stale: dict[int, int] = {}
-
-    def explain() -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]]]:
-        stale.update(_stale_reads(judged, model) if timed else {})
-        return _explain(judged, model, extras, stale, timed=timed)
-
-    bare = _unexplained(judged)
-    found = extras.attempt(_DESCRIPTION, explain, None) if bare else None
-    return (*found, stale) if found else (bare, {}, {})
 
 
 def _unexplained(judged: Sequence[Judged]) -> tuple[Anomaly, ...]:
@@ -281,12 +258,7 @@ def lost_or_wrong(anomalies: Sequence[Anomaly]) -> bool:
 
 
 def _result(
-    history: History,
-    model: Model,
-    judged: Sequence[Judged],
-    anomalies: tuple[Anomaly, ...],
-    took_ms: float,
-    explained_ms: float,
+    history: History, model: Model, judged: Sequence[Judged], took_ms: float
 ) -> Linearizability:
     """Combines the verdicts for all objects into one result. The worst verdict decides."""
     cut = [item for item in judged if item.limit is not None]
@@ -297,9 +269,9 @@ def _result(
         "widest": max((item.widest for item in judged), default=0),
         "search_ms": round(sum(item.search_ns for item in judged) / 1e6, 3),
         "check_ms": round(took_ms, 3),
-        "explain_ms": round(explained_ms, 3),
+        "explain_ms": 0,
     }
-    if anomalies:
+    if anomalies := _unexplained(judged):
         return Linearizability(
             LINEARIZABLE, Verdict.INVALID, anomalies[0].sentence, anomalies, figures
         )
@@ -335,10 +307,6 @@ def _number_judged(history: History, model: Model) -> int:
 def explaining(limits: Limits) -> Limits:
     """The limits for explaining a violation, which has a little time even after a long search."""
     return replace(limits, until=max(limits.until, time.perf_counter() + LEAST_S))
-
-
-def _is_answered_read(operation: Operation) -> bool:
-    return operation.call.f in PLAIN_READS and operation.outcome is Outcome.OK
 
 
 def _is_answered(action: Action | None) -> bool:
@@ -388,24 +356,21 @@ def _worst_read(found: Violation, stale: Mapping[int, int], limits: Limits) -> V
 
 
 def _explain(
-    judged: Sequence[Judged], model: Model, extras: Extras, stale: Mapping[int, int], *, timed: bool
-) -> tuple[tuple[Anomaly, ...], Mapping[Hashable, tuple[int, ...]]]:
-    """One anomaly for each object that is not linearizable, sorted by severity.
+    bare: Linearizability, judged: Sequence[Judged], history: History, model: Model, extras: Extras
+) -> Linearizability:
+    """The result with one anomaly for each object that is not linearizable, sorted by severity.
 
     The worst stale read comes first. All other anomalies are sorted by time. The first few are
-    explained in full. ``stale`` has the delay of each stale read.
-
-    Returns:
-        The anomalies, and the longest legal order for each key that is explained in full.
+    explained in full.
     """
-    bad, limits = [item for item in judged if item.culprit is not None], extras.limits
+    limits, stale = extras.limits, _stale_reads(judged, model) if history.timed else {}
     found: list[tuple[Judged, Violation, Anomaly | None]] = []
-    for item in bad:
-        assert item.culprit is not None
-        key, assumed = cast("Value", item.key), item.assumed or model
-        violation = Violation(key, item.operations, item.culprit, assumed, timed)
-        violation = _worst_read(violation, stale, limits)
-        found.append((item, violation, violation.name() if len(bad) > 1 else None))
+    for item in judged:
+        if item.culprit is not None:
+            key, assumed = cast("Value", item.key), item.assumed or model
+            violation = Violation(key, item.operations, item.culprit, assumed, history.timed)
+            violation = _worst_read(violation, stale, limits)
+            found.append((item, violation, violation.name() if len(bare.anomalies) > 1 else None))
     found.sort(
         key=lambda it: (
             it[2] and gravity(it[2].kind),
@@ -428,7 +393,11 @@ def _explain(
             words = f"{anomaly.sentence[:-1]}; assumed that {assumed_words}."
             anomaly = replace(anomaly, sentence=words)
         anomalies.append(anomaly)
-    return tuple(anomalies), partial
+    figures = dict(bare.figures)
+    if len(stale) > 1:
+        reads = len(answered_reads(history.operations))
+        figures |= {"reads": reads, "stale_read": len(stale), "stale_by_ns": max(stale.values())}
+    return replace(with_violations(bare, tuple(anomalies)), figures=figures, partial=partial)
 
 
 def assumption(assumed: Sequence[tuple[Hashable, Model]]) -> str:

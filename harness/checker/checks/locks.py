@@ -9,54 +9,48 @@ of a lock. Fencing tokens are the sequencers of Chubby (Burrows, "The Chubby loc
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import cast
 
 from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
-from harness.checker.checks.grow_only import by_key
+from harness.checker.checks.key_check import KeyCheck, Keys, Uncheckable
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import of_form, samples
-from harness.core.operations import MISMATCH, Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import MISMATCH, History, Operation, Outcome
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult, Verdict
-
-FUNCTIONS = frozenset({"acquire", "release"})
+from harness.core.verdict import Anomaly, CheckResult
 
 
-@dataclass(frozen=True, slots=True)
 class Hold:
     """A period in which a process held a lock.
 
     Attributes:
         acquire: the acquire that was granted.
         since: when the acquire returned.
+        until: until when the process certainly held the lock. Infinite without a release.
         release: the first release with this token that was not refused.
         refused: a release with this token that was refused although the lock was still held. None
             if there is none.
     """
 
-    acquire: Operation
-    token: int
-    since: int
-    release: Operation | None
-    refused: Operation | None
-
-    @property
-    def until(self) -> float:
-        """The time until which the process certainly held the lock. Infinite without a release."""
-        ends = (it.start for it in (self.release, self.refused) if it is not None)
-        return min(ends, default=float("inf"))
+    def __init__(self, acquire: Operation, releases: Sequence[Operation]) -> None:
+        self.acquire, self.token = acquire, cast("int", acquire.result)
+        self.since = acquire.end or 0
+        self.release = next((it for it in releases if it.outcome is not Outcome.FAIL), None)
+        last = float("inf") if self.release is None else self.release.start
+        refused = (it for it in releases if it.outcome is Outcome.FAIL and it.start > self.since)
+        self.refused = next((it for it in refused if (it.end or it.start) < last), None)
+        self.until = last if self.refused is None else self.refused.start
 
 
-class LockCheck:
+class LockCheck(KeyCheck):
     """Finds locks with two holders, and fencing tokens that were given twice or do not grow."""
 
     name = "lock"
     description = "A lock has one holder at a time, and each gets a higher token than the last."
+    functions = frozenset({"acquire", "release"})
 
     def wrong(self, key: Value, known: list[Hold], budget: Budget) -> Iterator[Anomaly]:
         """The violations of one lock."""
@@ -65,26 +59,15 @@ class LockCheck:
         yield from _tokens(key, known)
         yield from _lost(key, known)
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+    def judge(self, keys: Keys, _history: History, budget: Budget) -> CheckResult:
         """Runs the check, in O(n log n) for n operations."""
-        parts = by_key(evidence.history.operations, FUNCTIONS)
-        keys: list[tuple[Value, list[Hold]]] = []
-        for key, operations in parts.items():
-            known = holds(operations)
-            if isinstance(known, str):
-                return CheckResult(self.name, Verdict.UNKNOWN, known)
-            keys.append((key, known))
-        number = sum(len(known) for _, known in keys)
-        released = sum(
-            it.release is not None and it.release.outcome is Outcome.OK
-            for _, known in keys
-            for it in known
-        )
+        locks = {key: holds(operations) for key, operations in keys.items()}
+        number = sum(map(len, locks.values()))
+        releases = [it.release for known in locks.values() for it in known if it.release]
         scope = f"{counted(number, 'successful acquire')} of {counted(len(keys), 'lock')}"
         unknown = None if number > 1 else f"nothing to check: {scope}"
-        budget = Budget(limits)
-        found = (item for key, known in keys for item in self.wrong(key, known, budget))
-        figures = {"holds": number, "released": released, "locks": len(keys)}
+        found = (item for key, known in locks.items() for item in self.wrong(key, known, budget))
+        figures = {"holds": number, "released": len(successful(releases)), "locks": len(keys)}
         return result_of(self.name, found, scope, unknown, figures)
 
 
@@ -100,38 +83,24 @@ class LeaseCheck(LockCheck):
         return _tokens(key, known)
 
 
-def holds(operations: Sequence[Operation]) -> list[Hold] | str:
+def holds(operations: Sequence[Operation]) -> list[Hold]:
     """The periods in which a lock was held, in order of time.
 
-    Returns:
-        The periods, or an error message if a token is not a whole number.
+    Raises:
+        Uncheckable: a token is not a whole number.
     """
     granted = successful(of_form(operations, lambda it: it.call.f == "acquire"))
     for it in samples(granted):
         if isinstance(it.result, bool) or not isinstance(it.result, int):
-            token = show(it.result)
-            return f"event {it.index} received the token {token}, which is not a whole number"
+            received = f"event {it.index} received the token {show(it.result)}"
+            raise Uncheckable(f"{received}, which is not a whole number")
     releases: dict[Value, list[Operation]] = {}
     for it in sorted(operations, key=lambda it: it.start):
         # A release that failed with another error says nothing about the lock.
         if it.call.f == "release" and (it.outcome is not Outcome.FAIL or it.error == MISMATCH):
             releases.setdefault(it.call.value, []).append(it)
-    found = [
-        _hold(it, cast("int", it.result), it.end or 0, releases.get(it.result, []))
-        for it in granted
-    ]
+    found = (Hold(it, releases.get(it.result, ())) for it in granted)
     return sorted(found, key=lambda hold: hold.since)
-
-
-def _hold(acquire: Operation, token: int, since: int, releases: Sequence[Operation]) -> Hold:
-    release = next((it for it in releases if it.outcome is not Outcome.FAIL), None)
-    last = float("inf") if release is None else release.start
-    refused = (
-        it
-        for it in releases
-        if it.outcome is Outcome.FAIL and it.start > since and (it.end or it.start) < last
-    )
-    return Hold(acquire, token, since, release, next(refused, None))
 
 
 def _two_holders(key: Value, known: list[Hold]) -> Iterator[Anomaly]:

@@ -8,29 +8,25 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
 from math import inf
 
 from harness.checker.anomalies.losses import Loss, last_reads, loss_words, successful, summed
 from harness.checker.anomalies.results import anomaly, counted, in_key, listed, result_of
 from harness.checker.checks.elements import MOST_UNSEEN
-from harness.checker.checks.grow_only import by_key
+from harness.checker.checks.key_check import KeyCheck, Keys, Uncheckable
 from harness.checker.search.limits import Budget
 from harness.core import findings
 from harness.core.columns import between, distinct, latest, of_form, samples, unread
-from harness.core.operations import Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value, show
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import Anomaly, CheckResult
 
-FUNCTIONS = frozenset({"enqueue", "dequeue"})
 HIDDEN = "lost_or_taken"
 """The name of the figure that sums up :meth:`Flow.hidden`."""
 SHOWN = 8
 """The description of a violation names at most this many elements."""
 
 
-@dataclass(slots=True)
 class Flow:
     """The enqueues and dequeues of one queue.
 
@@ -40,14 +36,31 @@ class Flow:
         left: the dequeues that returned an element, by element.
         empty: the dequeues that found the queue empty.
         unanswered: the dequeues without an answer.
+        last: the last dequeue that found the queue empty.
     """
 
-    key: Value
-    entered: dict[Value, Operation] = field(default_factory=dict)
-    refused: dict[Value, Operation] = field(default_factory=dict)
-    left: dict[Value, list[Operation]] = field(default_factory=dict)
-    empty: list[Operation] = field(default_factory=list)
-    unanswered: list[Operation] = field(default_factory=list)
+    def __init__(self, key: Value, operations: Sequence[Operation] = ()) -> None:
+        """Raises :class:`Uncheckable` if the elements are not unique."""
+        self.key = key
+        self.entered: dict[Value, Operation] = {}
+        self.refused: dict[Value, Operation] = {}
+        self.left: dict[Value, list[Operation]] = {}
+        self.empty: list[Operation] = []
+        self.unanswered: list[Operation] = []
+        for it in operations:
+            match it.call.f, it.outcome:
+                case "enqueue", outcome:
+                    if it.call.value is None or it.call.value in self.entered:
+                        enqueues = f"event {it.index} enqueues {show(it.call.value)}"
+                        raise Uncheckable(f"{enqueues}, which is not unique")
+                    (self.refused if outcome is Outcome.FAIL else self.entered)[it.call.value] = it
+                case _, Outcome.INFO:
+                    self.unanswered.append(it)
+                case _, Outcome.OK if it.result is None:
+                    self.empty.append(it)
+                case _, Outcome.OK:
+                    self.left.setdefault(it.result, []).append(it)
+        self.last = max(self.empty, key=lambda it: it.start, default=None)
 
     def kept(self, before: float) -> list[Operation]:
         """The enqueues that were acknowledged before a time, and whose element never came out."""
@@ -59,12 +72,11 @@ class Flow:
 
         They never came out, and no later dequeue found the queue empty.
         """
-        last = max((it.start for it in self.empty), default=0)
-        return len(self.kept(inf)) - len(self.kept(last))
+        return len(self.kept(inf)) - len(self.kept(self.last.start if self.last else 0))
 
     def hidden(self) -> int:
         """How many acknowledged elements are gone, but unanswered dequeues may have taken."""
-        last = max(self.empty, key=lambda it: it.start, default=None)
+        last = self.last
         return 0 if last is None else min(len(self.kept(last.start)), len(self.takers(last)))
 
     def takers(self, dequeue: Operation) -> list[Operation]:
@@ -78,15 +90,14 @@ class Flow:
         """
         return len(self.kept(dequeue.start)) - len(self.takers(dequeue))
 
-    def drained(self) -> Operation | None:
-        """The dequeue that shows that the queue was empty at the end. None if there is none.
+    def proof_of_loss(self) -> Operation | None:
+        """The dequeue that found the queue empty at the end, if elements never came out.
 
         It began after all acknowledged enqueues and all successful dequeues had ended. A drain
         counts as several dequeues of one process that begin together. The last one found the queue
         empty.
         """
-        last = max(self.empty, key=lambda it: it.start, default=None)
-        if last is None:
+        if (last := self.last) is None or self.short(last) <= 0:
             return None
         drain = last.process, last.start
         took = (it for group in self.left.values() for it in group)
@@ -94,24 +105,17 @@ class Flow:
         return last if last_reads([last], (*self.entered.values(), *others)) else None
 
 
-class QueueCheck:
+class QueueCheck(KeyCheck):
     """Finds lost, duplicate and phantom elements of queues."""
 
     name = "queue"
     description = "Dequeues return each acknowledged element once, and only enqueued ones."
+    functions = frozenset({"enqueue", "dequeue"})
 
-    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+    def judge(self, keys: Keys, _history: History, budget: Budget) -> CheckResult:
         """Runs the check. The time is linear in the number of operations."""
-        parts = by_key(evidence.history.operations, FUNCTIONS)
-        flows: list[Flow] = []
-        for key, operations in parts.items():
-            known = flow(key, operations)
-            if isinstance(known, str):
-                return CheckResult(self.name, Verdict.UNKNOWN, known)
-            flows.append(known)
-        acknowledged = sum(
-            it.outcome is Outcome.OK for known in flows for it in known.entered.values()
-        )
+        flows = [Flow(*item) for item in keys.items()]
+        acknowledged = len(successful([it for known in flows for it in known.entered.values()]))
         dequeued = sum(len(known.left) for known in flows)
         inside = sum(known.undrained() for known in flows)
         scope = (
@@ -129,7 +133,6 @@ class QueueCheck:
             scope = f"{scope}; {words}"
             if inside > MOST_UNSEEN * acknowledged:
                 unknown = scope
-        budget = Budget(limits)
         figures = {
             "acknowledged": acknowledged,
             "dequeued": dequeued,
@@ -150,36 +153,14 @@ def hidden_words(hidden: int) -> str:
     return f"{elements} never came out, but unanswered dequeues may have taken {them}"
 
 
-def flow(key: Value, operations: Sequence[Operation]) -> Flow | str:
-    """Collects the enqueues and dequeues of one queue.
-
-    Returns:
-        The enqueues and dequeues, or an error message if the elements are not unique.
-    """
-    known = Flow(key)
-    for it in operations:
-        match it.call.f, it.outcome:
-            case "enqueue", outcome:
-                if it.call.value is None or it.call.value in known.entered:
-                    return f"event {it.index} enqueues {show(it.call.value)}, which is not unique"
-                (known.refused if outcome is Outcome.FAIL else known.entered)[it.call.value] = it
-            case _, Outcome.INFO:
-                known.unanswered.append(it)
-            case _, Outcome.OK if it.result is None:
-                known.empty.append(it)
-            case _, Outcome.OK:
-                known.left.setdefault(it.result, []).append(it)
-    return known
-
-
-def ending(key: Value, operations: Sequence[Operation]) -> Flow | str:
-    """Like :func:`flow`, but only with the operations that :func:`losses` needs."""
+def ending(key: Value, operations: Sequence[Operation]) -> Flow:
+    """A queue with only the operations that :func:`losses` needs."""
     enqueues = of_form(operations, lambda it: it.call.f == "enqueue")
     dequeues = of_form(operations, lambda it: it.call.f == "dequeue")
     if len(distinct(enqueues, "written")) < len(enqueues) or any(
         it.call.value is None for it in samples(enqueues)
     ):
-        return flow(key, operations)
+        return Flow(key, operations)
     last = latest(of_form(successful(dequeues), lambda it: it.result is None), "start")
     if not last:
         return Flow(key)
@@ -191,15 +172,14 @@ def ending(key: Value, operations: Sequence[Operation]) -> Flow | str:
     changes = {*late[:1], *late[-1:], *between(late, "start", last[0].start, last[0].start)}
     changes.update(between(done, "end", low=last[0].start)[:1])
     unanswered = of_form(dequeues, lambda it: it.outcome is Outcome.INFO)
-    return flow(key, [*kept, *changes, *unanswered, *last])
+    return Flow(key, [*kept, *changes, *unanswered, *last])
 
 
 def _wrong(known: Flow, budget: Budget) -> Iterator[Anomaly]:
     budget.check()
     yield from _phantoms(known)
     yield from _duplicates(known)
-    last = known.drained()
-    if last is None or known.short(last) <= 0:
+    if known.proof_of_loss() is None:
         yield from _missed(known)
 
 
@@ -269,13 +249,11 @@ def losses(flows: Sequence[Flow], acknowledged: int) -> tuple[Loss, ...]:
     """A loss for each queue that was empty at the end although some elements never came out."""
     found: list[Loss] = []
     proof: list[Operation] = []
-    least = False
     for known in flows:
-        last = known.drained()
-        if last is not None and known.short(last) > 0:
+        if last := known.proof_of_loss():
             proof.append(last)
-            least = least or bool(known.takers(last))
             changes = () if known.takers(last) else tuple(known.kept(last.start))
             shown = _empty(findings.LOST_ELEMENT, known, last)
             found.append(Loss(known.short(last), shown, {}, changes))
+    least = not all(it.changes for it in found)
     return summed(found, loss_words(acknowledged, "element", proof, least=least))

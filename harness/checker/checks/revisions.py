@@ -8,7 +8,7 @@ correctly.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.core import findings
@@ -58,12 +58,7 @@ def _contradictions(operations: Sequence[Operation]) -> Iterator[Anomaly]:
         and added[it.call.value] < 2
     ]
     given: dict[int, Operation] = {}
-    ended = sorted(changes, key=lambda it: it.end or 0)
-    latest, place = None, 0
-    for change in changes:
-        while (ended[place].end or 0) < change.start:
-            latest = max(latest or ended[place], ended[place], key=_position)
-            place += 1
+    for change, latest in with_highest_before(changes, _position):
         other = given.setdefault(_position(change), change)
         if other is not change:
             yield _found(other, change, "which another write had received as well")
@@ -81,6 +76,22 @@ def _contradictions(operations: Sequence[Operation]) -> Iterator[Anomaly]:
         (writer,) = written
         if _position(read) < _position(writer):
             yield _found(writer, read, f"but its value was written at revision {_position(writer)}")
+
+
+def with_highest_before(
+    operations: Sequence[Operation], number: Callable[[Operation], int]
+) -> Iterator[tuple[Operation, Operation | None]]:
+    """Pairs each operation with the one of the highest ``number`` that returned before its call.
+
+    All ``operations`` must have returned, and be in order of call.
+    """
+    ended = sorted(operations, key=lambda it: it.end or 0)
+    highest, place = None, 0
+    for it in operations:
+        while (ended[place].end or 0) < it.start:
+            highest = max(highest or ended[place], ended[place], key=number)
+            place += 1
+        yield it, highest
 
 
 def _position(operation: Operation) -> int:

@@ -37,6 +37,7 @@ class SetCheck(GrowOnlyCheck):
     name = "set"
     description = "A read returns all elements acknowledged before it, and only added ones."
     adds = "add"
+    functions = frozenset({adds, "read"})
 
     def own_rules(self, known: GrowOnly, budget: Budget) -> Iterator[Anomaly]:  # noqa: ARG002
         """Finds two reads that each have an element that the other lacks.
@@ -56,10 +57,5 @@ class SetCheck(GrowOnlyCheck):
                     f"{small.operation.who.capitalize()} read {show(first)} but not {show(other)}, "
                     f"and {large.operation.who} read {show(other)} but not {show(first)}; no order "
                     "of the additions allows both.",
-                    [
-                        known.elements[first].operation,
-                        known.elements[other].operation,
-                        early.operation,
-                        late.operation,
-                    ],
+                    [*known.additions(first, other), early.operation, late.operation],
                 )

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 from typing import cast
 
-from harness.checker.anomalies.writes import WRITES, read_value, written_value
+from harness.checker.anomalies.writes import WRITES, answered_reads, read_value, written_value
 from harness.core.columns import Columns, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome
 from harness.core.values import Value
@@ -28,10 +28,7 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
         return {}
     writes = of_form(operations, lambda it: it.call.f in WRITES and it.outcome is not Outcome.FAIL)
     if isinstance(writes, Columns):
-        reads = of_form(
-            operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK
-        )
-        return dict(cast("Columns", reads).rows.delays(writes.rows))
+        return dict(cast("Columns", answered_reads(operations)).rows.delays(writes.rows))
     times = Counter(map(written_value, writes))
     there: dict[Value, int] = {} if None in times else {None: -1}
     """Value → a time at which it was certainly there, or had been."""
@@ -46,8 +43,8 @@ def delays(operations: Sequence[Operation]) -> Mapping[int, int]:
     earliest = [*accumulate((end for _, end in reversed(done)), min)][::-1]
     """When the first of the writes from here on was acknowledged."""
     found = {}
-    for it in operations:
-        if it.call.f in PLAIN_READS and it.outcome is Outcome.OK and read_value(it) in there:
+    for it in answered_reads(operations):
+        if read_value(it) in there:
             later = bisect_right(starts, there[read_value(it)])
             if later < len(done) and earliest[later] < it.start:
                 found[it.index] = it.start - earliest[later]

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from harness.checker.anomalies.results import anomaly, counted, of_key, result_of
 from harness.core import findings
+from harness.core.columns import by_key
 from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
-from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult
 
 
@@ -35,12 +35,9 @@ def comparable(history: History) -> list[list[Operation]]:
 
     Changes before the first of them do not matter. They often set the first value.
     """
-    keys: dict[Value, list[Operation]] = {}
-    for it in history.operations if history.sums else ():
-        if it.call.function.changes:
-            keys.setdefault(it.call.key, []).append(it)
+    operations = history.operations if history.sums else ()
     found = []
-    for changes in keys.values():
+    for changes in by_key([it for it in operations if it.call.function.changes]).values():
         answered = [it for it in changes if it.index in history.sums]
         if _are_sums([history.sums[it.index] for it in answered]):
             later = (it for it in changes if it.end is None or it.end >= answered[0].start)

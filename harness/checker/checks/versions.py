@@ -22,7 +22,9 @@ from typing import NamedTuple
 
 from harness.checker.anomalies.results import anomaly, counted, in_key, of_key, result_of
 from harness.checker.checks.conditions import ignored_conditions
+from harness.checker.checks.revisions import with_highest_before
 from harness.core import findings
+from harness.core.columns import by_key
 from harness.core.operations import PLAIN_READS, Operation, Outcome, Versions
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value, show
@@ -51,10 +53,7 @@ class VersionCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:  # noqa: ARG002
         """Runs the check, in O(n log n) for n operations."""
         versions = evidence.history.versions
-        keys: dict[Value, list[Operation]] = {}
-        for operation in evidence.history.operations:
-            if operation.outcome is not Outcome.FAIL:
-                keys.setdefault(operation.call.key, []).append(operation)
+        keys = by_key([it for it in evidence.history.operations if it.outcome is not Outcome.FAIL])
         wrong = [item for group in keys.values() for item in _contradictions(group, versions)]
         ignored, unclear = ignored_conditions([*keys.values()], versions)
         figures = {"versions": len(versions), UNCLEAR: unclear}
@@ -111,24 +110,17 @@ def _between_deletes(operations: Sequence[Operation]) -> list[list[Operation]]:
 
 def _old_versions(seen: Sequence[Seen]) -> Iterator[Anomaly]:
     """Finds versions that are older than one that was returned before the call."""
-    known = [it for it in seen if isinstance(it.versions.found, int)]
-    ended = sorted(known, key=lambda it: it.operation.end or 0)
-    place, latest, newest = 0, -1, None
-    for one in known:
-        while (ended[place].operation.end or 0) < one.operation.start:
-            found = ended[place].versions.found
-            if isinstance(found, int) and found > latest:
-                latest, newest = found, ended[place]
-            place += 1
-        found = one.versions.found
-        if newest is not None and isinstance(found, int) and found < latest:
-            operation = one.operation
+    numbers = {it.index: its.found for it, its, _ in seen if isinstance(its.found, int)}
+    known = [it.operation for it in seen if it.operation.index in numbers]
+    for operation, newest in with_highest_before(known, lambda it: numbers[it.index]):
+        found = numbers[operation.index]
+        if newest is not None and (latest := numbers[newest.index]) > max(found, -1):
             yield anomaly(
                 findings.VERSION_WENT_BACK,
                 f"{operation.who.capitalize()} received version {found} for {operation.words()}"
                 f"{in_key(operation.call.key)}, but version {latest} had been returned before the "
                 "call.",
-                [newest.operation, operation],
+                [newest, operation],
             )
 
 

@@ -102,6 +102,10 @@ class _Facts:
         self.before = [
             one for one in self.effective if one[0].end is not None and one[0].end < culprit.start
         ]
+        self.writers: defaultdict[Value, list[Operation]] = defaultdict(list)
+        for item, _, traffic in self.effective:
+            for value in traffic.brings:
+                self.writers[value].append(item)
         self.failed = [item for item in operations if item.outcome is Outcome.FAIL]
 
     def _split(self, action: Action, traffic: Traffic) -> Traffic:
@@ -142,12 +146,8 @@ class _Facts:
 
         None if the culprit did not return such a value.
         """
-        writers: dict[Value, list[Operation]] = {}
-        for item, _, traffic in self.effective:
-            for value in traffic.brings:
-                writers.setdefault(value, []).append(item)
         for value in self.traffic.needs:
-            calls = writers.get(value, [])
+            calls = self.writers[value]
             if any(item.start <= self.end and item.index != self.culprit.index for item in calls):
                 continue
             if calls and calls != [self.culprit]:
@@ -202,24 +202,20 @@ class _Facts:
 
         None if the culprit did not return such a value.
         """
-        written = Counter(value for _, _, traffic in self.effective for value in traffic.brings)
         if self.action.f == "dequeue":
             value = self.action.result
             taken = [item for item, known, _ in self.effective if known == self.action]
-            if value is not None and len(taken) > written[value]:
-                because = f"but {show(value)} was enqueued {repeated(written[value])}"
+            if value is not None and len(taken) > len(self.writers[value]):
+                because = f"but {show(value)} was enqueued {repeated(len(self.writers[value]))}"
                 return Classification(findings.DELIVERED_TWICE, because)
             return None
         for value, times in Counter(self.traffic.needs).items():
-            if times > 1 and times > written[value] and self._collects(value):
-                because = f"but {show(value)} was added {repeated(written[value])}"
+            writers = self.writers[value]
+            actions = filter(None, map(self.model.action, writers))
+            if times > max(1, len(writers)) and all(it.f in _COLLECTS for it in actions):
+                because = f"but {show(value)} was added {repeated(len(writers))}"
                 return Classification(findings.DUPLICATE, because)
         return None
-
-    def _collects(self, value: Value) -> bool:
-        return all(
-            known.f in _COLLECTS for _, known, traffic in self.effective if value in traffic.brings
-        )
 
     def missed(self) -> Classification:
         """Classifies a culprit whose answer lacks something that was there before its call."""
@@ -281,13 +277,10 @@ class _Facts:
             return None
         if any(traffic.needs != self.traffic.needs for _, traffic in last):
             return None
-        writers: defaultdict[Value, set[Outcome]] = defaultdict(set)
-        for item, _, traffic in self.effective:
-            for value in traffic.brings:
-                writers[value].add(item.outcome)
         for item, known, traffic in reversed(self.before):
             lacks = [value for value in traffic.needs if value not in self.traffic.needs]
-            if known.f == "read" and any(writers[value] == {Outcome.INFO} for value in lacks):
+            outcomes = ({it.outcome for it in self.writers[value]} for value in lacks)
+            if known.f == "read" and {Outcome.INFO} in outcomes:
                 because = "but this value was never acknowledged, and later reads do not return it"
                 return Classification(findings.DIRTY_READ, because, wrong=item)
         return None
@@ -326,22 +319,15 @@ class _Facts:
 
     def _last(self) -> list[tuple[Operation, Traffic]]:
         """The operations that show the final state and have the same function as the culprit."""
-        changes = {
-            item.index
-            for item, known, traffic in self.effective
-            if traffic.brings or traffic.delta or (known.f == "dequeue" and traffic.needs)
-        }
-        reads = [it for it, known, _ in self.effective if known.f == self.action.f]
-        last = last_reads(
-            [it for it in reads if it.index not in changes],
-            [it for it, _, _ in self.effective if it.index in changes],
-        )
-        chosen = {it.index for it in last}
-        return [
-            (item, self._split(known, traffic))
-            for item, known, traffic in self.effective
-            if item.index in chosen
-        ]
+        reads, changes = list[Operation](), list[Operation]()
+        for item, known, traffic in self.effective:
+            if traffic.brings or traffic.delta or (known.f == "dequeue" and traffic.needs):
+                changes.append(item)
+            elif known.f == self.action.f:
+                reads.append(item)
+        last = {it.index for it in last_reads(reads, changes)}
+        chosen = (it for it in self.effective if it[0].index in last)
+        return [(item, self._split(known, traffic)) for item, known, traffic in chosen]
 
     def highest(self) -> int:
         """No number that is written and added to can be higher than this."""

@@ -9,11 +9,13 @@ Operations are given as positions in the history.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from itertools import accumulate
 from typing import NamedTuple
 
-from harness.checker.model import Traffic
+from harness.checker.model import T, Traffic
 from harness.core.values import Value
 
 
@@ -57,30 +59,16 @@ def in_collection(
     yield from patterns.values()
 
 
-def in_other(traffic: Sequence[Traffic], ends: Sequence[float], start: int) -> Iterator[Guess]:
+def in_other(traffic: Sequence[Traffic], ends: Sequence[float], start: int) -> Iterator[int]:
     """Guesses for an operation on a register or a queue that was called at the time ``start``."""
     taken = {value for one in traffic for value in one.needs}
     before = [place for place, one in enumerate(traffic) if one.brings and ends[place] < start]
     left = [place for place in before if taken.isdisjoint(traffic[place].brings)]
-    for places in (left, before):
-        if places:
-            yield Guess((max(places, key=ends.__getitem__),))
+    return (max(places, key=ends.__getitem__) for places in (left, before) if places)
 
 
-def in_counter(
-    traffic: Sequence[Traffic], ends: Sequence[float], start: int, value: int
-) -> Guess | None:
-    """The fewest additions that were acknowledged before ``start`` and exceed ``value``.
-
-    None if there are none, or if something was subtracted.
-    """
-    if any(one.delta < 0 for one in traffic):
-        return None
-    before = [place for place, one in enumerate(traffic) if one.delta and ends[place] < start]
-    before.sort(key=lambda place: -traffic[place].delta)
-    total = 0
-    for count, place in enumerate(before):
-        total += traffic[place].delta
-        if total > value:
-            return Guess(tuple(before[: count + 1]))
-    return None
+def fewest_above(value: int, additions: Sequence[T], delta: Callable[[T], int]) -> list[T]:
+    """The fewest of some positive additions whose sum exceeds ``value``. Empty if all do not."""
+    largest = sorted(additions, key=delta, reverse=True)
+    count = bisect_right([*accumulate(map(delta, largest))], value) + 1
+    return largest[:count] if count <= len(largest) else []

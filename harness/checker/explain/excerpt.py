@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
-from harness.checker.anomalies.writes import WRITES, ending
+from harness.checker.anomalies.writes import WRITES, answered_reads, ending
 from harness.checker.model import Model
 from harness.core.columns import between, distinct, having, of_form, samples
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
@@ -129,8 +129,7 @@ def _still_open(
     if not old:
         return [], True
     values = Counter(map(written, old))
-    reads = of_form(operations, lambda it: it.call.f in PLAIN_READS and it.outcome is Outcome.OK)
-    earlier = having(between(reads, "start", high=cut), "result", values)
+    earlier = having(between(answered_reads(operations), "start", high=cut), "result", values)
     seen = {it.result for it in distinct(earlier, "result")}
     repeated = {written(it) for it in distinct(having(done, "written", seen), "written")}
     repeated |= {it for it in seen if values[it] > 1}

@@ -8,9 +8,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from contextlib import suppress
-from dataclasses import dataclass
 
-from harness.checker.explain.contradictions import in_collection, in_counter, in_other
+from harness.checker.explain.contradictions import fewest_above, in_collection, in_other
 from harness.checker.model import Model
 from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
@@ -28,23 +27,6 @@ _NEAR = 64
 _PAIRS_UP_TO = 24
 """If at most this many operations are left, the search also tries to remove pairs of them."""
 _NEVER = float("inf")
-
-
-@dataclass(frozen=True, slots=True)
-class Shrunk:
-    """A small part of a failing history that still fails.
-
-    Attributes:
-        operations: in order of call.
-        values: for a collection, the values that matter. All other values in the operations are to
-            be ignored. None if all values matter.
-        minimal: whether every operation is necessary for the failure. False if the budget was used
-            up before this was known.
-    """
-
-    operations: list[Operation]
-    values: frozenset[Value] | None
-    minimal: bool
 
 
 def focused(
@@ -69,16 +51,16 @@ class _ReadsFrom:
     """Finds *valid* parts of a history: each read in them has the write that it reads from.
 
     Without this write, a part could fail although the whole history does not. Operations are given
-    as positions in the history.
+    as positions in ``operations``, which lacks those that the model ignores.
 
     Collections have another rule: for each value, a valid part has either all operations that write
     it, or none of them. If it has none, the value is also removed from the results of the reads.
     """
 
-    def __init__(self, operations: Sequence[Operation], model: Model) -> None:
-        actions = [model.action(operation) for operation in operations]
-        assert None not in actions
-        self.traffic = [model.traffic(action) for action in actions if action is not None]
+    def __init__(self, history: Sequence[Operation], model: Model) -> None:
+        known = [(it, action) for it in history if (action := model.action(it)) is not None]
+        self.operations = operations = [it for it, _ in known]
+        self.traffic = [model.traffic(action) for _, action in known]
         self.starts = [operation.start for operation in operations]
         self.ends = [_end(operation) for operation in operations]
         self.writers: dict[Value, list[int]] = {}
@@ -93,6 +75,10 @@ class _ReadsFrom:
             item.call.f not in ("put", "write") and not isinstance(item.result, str)
             for item in operations
         )
+
+    def part(self, kept: Set[int]) -> list[Operation]:
+        """The operations of a part, in order of call."""
+        return [self.operations[place] for place in sorted(kept)]
 
     def values(self, kept: Set[int]) -> frozenset[Value] | None:
         """For a collection, the values that remain in a part. None for other objects.
@@ -109,7 +95,10 @@ class _ReadsFrom:
         """The largest valid part of ``kept``."""
         values = self.values(kept)
         if values is None:
-            return self._without_orphans(kept)
+            kept = set(kept)
+            while orphans := [place for place in kept if self._orphaned(place, kept)]:
+                kept.difference_update(orphans)
+            return kept
         return {
             place
             for place in kept
@@ -164,8 +153,8 @@ class _ReadsFrom:
                 writers = (self.writers.get(value, ()) for value in values)
                 yield {target, *operations}.union(*writers)
         else:
-            for operations, _ in in_other(traffic, ends, start):
-                yield self.add_latest({target, *operations})
+            for other in in_other(traffic, ends, start):
+                yield self.add_latest({target, other})
 
     def additions(self, target: int) -> set[int] | None:
         """The smallest part that shows that the read ``target`` of a counter is too low.
@@ -173,22 +162,15 @@ class _ReadsFrom:
         None if this is unknown, or if the history is short enough for a search.
         """
         value = self.traffic[target].reaches
-        if value is None or len(self.traffic) <= _NEAR:
+        if value is None or len(self.traffic) <= _NEAR or self.fall:
             return None
-        guess = in_counter(self.traffic, self.ends, self.starts[target], value)
-        return None if guess is None else {target, *guess.operations}
-
-    def _without_orphans(self, kept: Set[int]) -> set[int]:
-        """Removes the reads whose write is not in ``kept``.
-
-        A read stays if its write is missing in the whole history as well.
-        """
-        kept = set(kept)
-        while orphans := [place for place in kept if self._orphaned(place, kept)]:
-            kept.difference_update(orphans)
-        return kept
+        adds = (place for place, it in enumerate(self.traffic) if it.delta)
+        before = [place for place in adds if self.ends[place] < self.starts[target]]
+        fewest = fewest_above(value, before, lambda place: self.traffic[place].delta)
+        return {target, *fewest} if fewest else None
 
     def _orphaned(self, place: int, kept: Set[int]) -> bool:
+        """Whether a read lacks its write in ``kept``, although the whole history has it."""
         traffic, end = self.traffic[place], self.ends[place]
         for value in traffic.needs:
             writers = [one for one in self.writers.get(value, ()) if self.starts[one] <= end]
@@ -224,7 +206,7 @@ def fails_at(
 
 def shrink(
     operations: Sequence[Operation], culprit: Operation, model: Model, budget: Budget
-) -> Shrunk:
+) -> tuple[Sequence[Operation], frozenset[Value] | None]:
     """A minimal part of one object's history that still fails at the culprit.
 
     A read stays only together with the write that it reads from. Otherwise a stale read would
@@ -235,32 +217,27 @@ def shrink(
 
     The part must fail at the same operation. If another operation fails in it, this proves nothing
     about the whole history.
+
+    Returns:
+        The part, which may not be minimal if the budget is used up, and the values that matter
+        (:func:`focused`).
     """
-    end = _end(culprit)
-    whole = [
-        operation
-        for operation in operations
-        if operation.start <= end and model.action(operation) is not None
-    ]
-    sources = _ReadsFrom(whole, model)
-    target = [item.index for item in whole].index(culprit.index)
+    sources = _ReadsFrom([it for it in operations if it.start <= _end(culprit)], model)
+    target = [item.index for item in sources.operations].index(culprit.index)
 
     def fails(kept: set[int]) -> bool:
         if target not in kept:
             return False
-        part = [whole[place] for place in sorted(kept)]
-        return fails_at(focused(part, model, sources.values(kept)), culprit, model, budget)
+        part = focused(sources.part(kept), model, sources.values(kept))
+        return fails_at(part, culprit, model, budget)
 
-    kept = sources.additions(target)
-    if kept is not None:
-        return Shrunk([whole[place] for place in sorted(kept)], None, minimal=True)
-    kept = {*range(len(whole))}
-    minimal = False
+    if additions := sources.additions(target):
+        return sources.part(additions), None
+    kept = {*range(len(sources.operations))}
     with suppress(LimitReached):
         kept = next(filter(fails, sources.guesses(target)), kept)
         minimize(kept, fails, sources.closed, _PAIRS_UP_TO)
-        minimal = True
-    return Shrunk([whole[place] for place in sorted(kept)], sources.values(kept), minimal)
+    return sources.part(kept), sources.values(kept)
 
 
 def smallest(
@@ -277,13 +254,13 @@ def smallest(
     together with the write that it reads from. This write may have been called after the read had
     returned, because weaker consistency levels ignore real time.
     """
-    whole = [operation for operation in operations if model.action(operation) is not None]
-    sources = _ReadsFrom(whole, model)
+    sources = _ReadsFrom(operations, model)
+    whole = sources.operations
     sources.ends = [_NEVER] * len(whole)
     guessed = {operation.index for operation in guess}
 
     def part_fails(kept: set[int]) -> bool:
-        return fails(focused([whole[it] for it in sorted(kept)], model, sources.values(kept)))
+        return fails(focused(sources.part(kept), model, sources.values(kept)))
 
     kept = {*range(len(whole))}
     with suppress(LimitReached):
@@ -291,4 +268,4 @@ def smallest(
         if part_fails(near):
             kept = near
         minimize(kept, part_fails, sources.closed, _PAIRS_UP_TO)
-    return [whole[place] for place in sorted(kept)]
+    return sources.part(kept)

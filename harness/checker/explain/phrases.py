@@ -121,11 +121,9 @@ def step(operation: Operation, key: Value, *, timed: bool = True) -> str:
     """
     who = operation.who.capitalize()
     match operation.outcome:
-        case Outcome.OK if not timed:
-            return f"{who} {did(operation, key)}."
         case Outcome.OK:
             took = show_ms((operation.end or operation.start) - operation.start)
-            return f"{who} {did(operation, key)} in {took}."
+            return f"{who} {did(operation, key)}{f' in {took}' if timed else ''}."
         case Outcome.FAIL if operation.call.f == "cas":
             return f"{who} {did(operation, key)}."
         case Outcome.FAIL:
@@ -156,7 +154,6 @@ def _object(key: Value, f: str) -> str:
 def _phrase(template: str, value: str, key: Value, f: str) -> str:
     """Fills a value into a template, and appends the key if there is one."""
     words = template.format(value)
-    if key is not None:
-        return f"{words} {_object(key, f)}"
-    verb, _, _ = words.rpartition(" ") if "{}" in template else ("", "", "")
-    return verb or f"{words} {_object(key, f)}"
+    if key is None and "{}" in template:
+        return words.rpartition(" ")[0]
+    return f"{words} {_object(key, f)}"

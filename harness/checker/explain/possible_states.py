@@ -12,11 +12,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice, pairwise
 from math import inf
 
-from harness.checker.model import REGISTER, Choice, Kind, Model, Refused, State, any_state
+from harness.checker.model import REGISTER, Kind, Model, Refused, State, any_state, replayed
 from harness.checker.search import native
 from harness.checker.search.antichain import Antichain, search
 from harness.checker.search.limits import Budget, LimitReached
@@ -80,11 +81,9 @@ def possible_states(
         since: before this time, ``operations`` are not complete, so the values are unclear.
     """
     for one in (replace(model, project=any_state), model):
-        try:
+        with suppress(LimitReached):
             states = _States(operations, shown, culprit, one, budget())
             return PossibleStates(states.answers(), states.lane(since))
-        except LimitReached:
-            continue
     return PossibleStates()
 
 
@@ -127,7 +126,9 @@ def longest_order(
         for item in unconstrained(operations, problem.operations, model)
         if item.end is not None and (item.end, item.index) < (culprit.end, culprit.index)
     ]
-    return Partial(tuple(insert_by_time(order, extra)), _reason(order, culprit, model))
+    after = replayed(model, model.init, [*order, culprit])
+    reason = after.reason(model.describe) if isinstance(after, Refused) else None
+    return Partial(tuple(insert_by_time(order, extra)), reason)
 
 
 def _without(
@@ -160,25 +161,6 @@ def _in_order_of_call(problem: Problem) -> Problem:
         returned=[problem.returned[it] for it in kept],
         events=[2 * places[event >> 1] + (event & 1) for event in problem.events],
     )
-
-
-def _reason(order: Sequence[Operation], culprit: Operation, model: Model) -> str | None:
-    """Why the model does not allow the culprit after the operations in ``order``.
-
-    None if the state is not certain, because an operation can have several outcomes.
-    """
-    state: State = model.init
-    for operation in (*order, culprit):
-        action = model.action(operation)
-        assert action is not None
-        match model.step(state, action):
-            case Refused() as refused:
-                return refused.reason(model.describe)
-            case Choice():
-                return None
-            case after:
-                state = after
-    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,17 +219,16 @@ class _States:
     def lane(self, since: float) -> tuple[LaneSegment, ...]:
         """The values that the object could hold over time, as far back as the budget allows."""
         segments: list[LaneSegment] = []
-        try:
+        with suppress(LimitReached):
             # The last segments are the most important ones, so they are computed first.
             for span in reversed(self.spans):
                 values: tuple[str, ...] = UNCLEAR
                 if span.last - span.first <= _LONG and span.start >= since:
                     held = self.held(span.first, span.last)
                     values = self._words(held, self._described)
-                segments.append(LaneSegment(span.start, span.end, values))
-        except LimitReached:
-            pass
-        return _merged(reversed(segments))
+                end = segments.pop().end if segments and segments[-1].values == values else span.end
+                segments.append(LaneSegment(span.start, end, values))
+        return tuple(reversed(segments))
 
     def _described(self, state: State) -> Sequence[str]:
         return (self.model.describe(state),)
@@ -323,14 +304,3 @@ class _States:
         return (
             native.search(_in_order_of_call(replace(asked, mute=-1)), self.budget).order is not None
         )
-
-
-def _merged(segments: Iterable[LaneSegment]) -> tuple[LaneSegment, ...]:
-    """Joins neighbouring segments with the same values."""
-    merged: list[LaneSegment] = []
-    for segment in segments:
-        if merged and merged[-1].values == segment.values:
-            merged[-1] = replace(merged[-1], end=segment.end)
-        else:
-            merged.append(segment)
-    return tuple(merged)

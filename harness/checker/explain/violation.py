@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import cast
 
 from harness.checker.explain.classify import Classification, classify
 from harness.checker.explain.digests import Digest, digests
-from harness.checker.explain.excerpt import Excerpt, excerpt
+from harness.checker.explain.excerpt import Excerpt, excerpt, in_order_of_call
 from harness.checker.explain.minimize import fails_at, focused, shrink
 from harness.checker.explain.phrases import did, had_happened, step, tells_state
 from harness.checker.explain.possible_states import (
@@ -92,8 +92,7 @@ class Violation:
             if not _fails(proof, culprit, model, budget(SHRINK_S)):
                 near, proof = None, operations
         wrong = having(proof, "index", [culprit.index])[0]
-        shrunk = shrink(proof, wrong, model, budget(SHRINK_S))
-        kept: Sequence[Operation] = shrunk.operations
+        kept, values = shrink(proof, wrong, model, budget(SHRINK_S))
         named = classify(related, kept, wrong, model)
         if digest is not None:
             kept = [*having(operations, "index", [it.index for it in kept])]
@@ -102,23 +101,30 @@ class Violation:
         held, lane_budget = PossibleStates(), functools.partial(budget, LANE_S)
         if near is not None and near.since is not None:
             held = possible_states(near.window, kept, culprit, model, lane_budget, near.since)
-        elif len(seen := focused(whole, model, shrunk.values)) <= MOST_SEEN:
+        elif len(seen := focused(whole, model, values)) <= MOST_SEEN:
             described = _as_part(model) if len(seen) < len(operations) else model
             own = having(seen, "index", [culprit.index])[0]
             held = possible_states(seen, kept, own, described, lane_budget)
         partial = longest_order(operations, culprit, model, budget(PARTIAL_S))
-        if named.wrong is not None:
-            return self._undone(named, kept), partial.order
-        shown = _in_order([*kept, *named.context], culprit)
         possible = _possible(culprit, held, partial)
-        anomaly = replace(
-            self._named(named, kept, possible),
-            operations=tuple(operation.index for operation in shown),
-            steps=tuple(self._steps(shown, possible, digest.notes if digest else {})),
-            legal=held.legal if tells_state(culprit) and held.legal not in _EMPTY_WORDS else (),
-            lane=held.lane,
-        )
-        return anomaly, partial.order
+        anomaly = self._named(named, kept, possible)
+        if named.wrong is not None:  # This read returned data that was undone later.
+            steps = self._steps(sorted([*kept, named.wrong], key=lambda it: it.start), {})
+            steps[named.wrong.index] = anomaly.sentence
+        else:
+            shown = in_order_of_call([*kept, *named.context])
+            others = [it for it in shown if it.index != culprit.index]
+            steps = self._steps(others, digest.notes if digest else {})
+            why = self._gap(others) + (f"; {possible}" if possible else "")
+            steps[culprit.index] = f"{culprit.who.capitalize()} {did(culprit, self.key)}{why}."
+            legal = held.legal if tells_state(culprit) and held.legal not in _EMPTY_WORDS else ()
+            anomaly = replace(anomaly, legal=legal, lane=held.lane)
+        return replace(anomaly, operations=(*steps,), steps=(*steps.values(),)), partial.order
+
+    def _steps(self, shown: Sequence[Operation], notes: Mapping[int, str]) -> dict[int, str]:
+        """A sentence for each operation, by its index."""
+        steps = {it.index: step(it, self.key, timed=self.timed) for it in shown}
+        return steps | {it: f"{steps[it]} {notes[it]}" for it in steps if it in notes}
 
     def name(self) -> Anomaly:
         """The anomaly without a counterexample. This is much faster than :meth:`explain`."""
@@ -138,19 +144,6 @@ class Violation:
                 return digest
         return None
 
-    def _undone(self, named: Classification, kept: Sequence[Operation]) -> Anomaly:
-        """The anomaly of a read that returned data which was undone later."""
-        anomaly = self._named(named, kept, None)
-        assert named.wrong is not None
-        shown = {it.index: it for it in sorted([*kept, named.wrong], key=lambda it: it.start)}
-        steps = (
-            anomaly.sentence
-            if it.index == anomaly.culprit
-            else step(it, self.key, timed=self.timed)
-            for it in shown.values()
-        )
-        return replace(anomaly, operations=tuple(shown), steps=tuple(steps))
-
     def _named(
         self, named: Classification, operations: Sequence[Operation], possible: str | None
     ) -> Anomaly:
@@ -166,9 +159,6 @@ class Violation:
             key=self.key,
             at_ns=wrong.end,
         )
-
-    def _did(self) -> str:
-        return f"{self.culprit.who.capitalize()} {did(self.culprit, self.key)}"
 
     def _gap(self, operations: Sequence[Operation]) -> str:
         """Text such as ``, 30 ms after the write of 4 had been acknowledged``.
@@ -198,16 +188,6 @@ class Violation:
         lacks = last.call.f in ("add", "append") and isinstance(culprit.result, tuple)
         return f" without {show(last.call.value)}, {gap}" if lacks else f", {gap}"
 
-    def _steps(
-        self, shown: Sequence[Operation], possible: str | None, notes: Mapping[int, str]
-    ) -> Iterator[str]:
-        """A sentence for each operation. The culprit's sentence also lists the legal answers."""
-        for item in shown:
-            if item.index != self.culprit.index:
-                words = step(item, self.key, timed=self.timed)
-                yield f"{words} {notes[item.index]}" if item.index in notes else words
-        yield f"{self._did()}{self._gap(shown)}{f'; {possible}' if possible else ''}."
-
 
 def _fails(part: Sequence[Operation], culprit: Operation, model: Model, budget: Budget) -> bool:
     try:
@@ -236,12 +216,6 @@ def _as_part(model: Model) -> Model:
         return f"{words[0]}…{' ' if len(words) > 2 else ''}{words[1:]}"
 
     return replace(model, describe=describe)
-
-
-def _in_order(operations: Sequence[Operation], culprit: Operation) -> list[Operation]:
-    """Sorts operations by their call, but puts the culprit last."""
-    others = [item for item in operations if item.index != culprit.index]
-    return [*sorted(others, key=lambda item: (item.start, item.index)), culprit]
 
 
 def _possible(culprit: Operation, held: PossibleStates, partial: Partial) -> str | None:

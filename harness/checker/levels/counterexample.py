@@ -7,9 +7,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
 from harness.checker.anomalies.results import in_key
+from harness.checker.explain.excerpt import in_order_of_call
 from harness.checker.explain.minimize import smallest
 from harness.checker.explain.phrases import did, had_happened, step
-from harness.checker.levels.decide import Suspects, satisfies
+from harness.checker.levels.decide import Suspects, violation
 from harness.checker.levels.precedences import REAL_TIME, SESSION
 from harness.checker.levels.version_graph import (
     AT_FIRST,
@@ -154,14 +155,13 @@ def _smallest_part(
 ) -> list[Operation]:
     def fails(part: Sequence[Operation]) -> bool:
         try:
-            return not satisfies(part, model, level, budget, limited=True)
+            return violation(part, model, level, budget, limited=True) is not None
         except LimitReached:
             budget.check()  # If there is time left, only this part is undecided.
             return False
 
     if suspects.closed:
-        unique = {it.index: it for it in suspects.operations}
-        part = sorted(unique.values(), key=lambda it: (it.start, it.index))
+        part = in_order_of_call(suspects.operations)
         with suppress(LimitReached):
             if fails(part):
                 return smallest(part, model, fails, ())

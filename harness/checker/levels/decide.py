@@ -51,18 +51,6 @@ class Suspects(NamedTuple):
     closed: bool = False
 
 
-def satisfies(
-    operations: Sequence[Operation],
-    model: Model,
-    level: str,
-    budget: Budget,
-    *,
-    limited: bool = False,
-) -> bool:
-    """Whether one object's history satisfies a consistency level. See :func:`violation`."""
-    return violation(operations, model, level, budget, limited=limited) is None
-
-
 def violation(
     operations: Sequence[Operation],
     model: Model,

@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.levels.precedences import precedences
-from harness.checker.model import Action
+from harness.checker.model import Action, common_length
 from harness.checker.search.problem import Problem
 from harness.core.values import Value
 
@@ -110,11 +110,7 @@ def _difference(held: Elements, items: Elements) -> tuple[Sequence[Value], Seque
     if isinstance(items, frozenset):
         return [*items.difference(held)], [*frozenset(held) - items]
     old = tuple(held)
-    same = len(old)
-    if items[:same] != old:
-        same = next(
-            at for at, (one, other) in enumerate(zip(old, items, strict=False)) if one != other
-        )
+    same = len(old) if items[: len(old)] == old else common_length(old, items)
     return items[same:], old[same:]
 
 

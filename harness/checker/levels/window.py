@@ -11,7 +11,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import NamedTuple
+from typing import TypeAlias
 
 from harness.checker.model import Kind, Model
 from harness.checker.objects import judge_all
@@ -31,11 +31,8 @@ _PER_SECOND = 500_000
 """If the search for the legal order is slower than this, the history is too hard for a window."""
 
 
-class Window(NamedTuple):
-    """Operations in order of call, and the model with the state before them."""
-
-    operations: Sequence[Operation]
-    model: Model
+Window: TypeAlias = tuple[Sequence[Operation], Model]
+"""Operations in order of call, and the model with the state before them."""
 
 
 def window(
@@ -83,7 +80,7 @@ def _within(
         return None
     first, last = -1 if is_first else before[0], len(order) if is_last else after[-1]
     inside = sorted([*order[first + 1 : last], *reads], key=lambda it: (it.start, it.index))
-    return Window(inside, replace(model, init=writes.get(first, model.init), initial_states=None))
+    return inside, replace(model, init=writes.get(first, model.init), initial_states=None)
 
 
 def _changes_nothing(operation: Operation) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from harness.checker.anomalies.writes import answered_reads
 from harness.checker.models.registry import MODELS, parse_model
 from harness.core.columns import samples
 from harness.core.errors import UsageError
@@ -120,14 +121,10 @@ def _lists_written_values(history: History) -> bool:
     """Whether reads return lists of values that were written separately."""
     if {type(it) for it in _results(history, "read", "get")} != {tuple}:
         return False
-    written = {it.call.value for it in history.operations if it.call.f in ("write", "put")}
-    listed: set[Value] = set()
-    reads = (it for it in history.operations if it.call.f in ("read", "get"))
-    for result in {it.result for it in reads if it.outcome is Outcome.OK} - {None}:
-        if not isinstance(result, tuple) or result in written:
-            return False
-        listed.update(result)
-    return bool(listed) and listed <= written
+    written = {it.call.value for it in history.operations if it.call.function.changes}
+    results = {it.result for it in answered_reads(history.operations)} - {None}
+    listed = {value for it in results if isinstance(it, tuple) for value in it}
+    return results.isdisjoint(written) and bool(listed) and listed <= written
 
 
 def _no_model_fits(called: Mapping[str, int]) -> str:

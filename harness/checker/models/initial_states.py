@@ -226,12 +226,11 @@ def observed_states(undo: UndoAdditions) -> Candidates:
         early, first = _early(operations, model)
         additions = [item for item in early if item.shape.kind is Kind.UPDATE]
         for item in _observers(early, first, additions):
-            started = item.operation.start
-            before = [one for one in additions if _ended_before(one.operation, started)]
-            concurrent = [one for one in additions if not _ended_before(one.operation, started)]
-            yield from undo(
-                item.shape.at, [one.action for one in before], [one.action for one in concurrent]
-            )
+            before, concurrent = list[Action](), list[Action]()
+            for addition, action, _ in additions:
+                ended = addition.end is not None and addition.end < item.operation.start
+                (before if ended else concurrent).append(action)
+            yield from undo(item.shape.at, before, concurrent)
         if any(item.shape.kind is Kind.READ_OTHER for item in early):
             yield UNSEEN
 
@@ -269,10 +268,6 @@ def _observers(
         if not brought or (not additions and first.shape.at not in brought):
             return [first]
     return [item for item in early if item.shape.kind in _OBSERVES]
-
-
-def _ended_before(operation: Operation, at: int) -> bool:
-    return operation.end is not None and operation.end < at
 
 
 def without_appended(

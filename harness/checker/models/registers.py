@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
 
+from harness.checker.anomalies.writes import absent_if_empty
 from harness.checker.model import (
     UNSEEN,
     Action,
@@ -144,13 +145,13 @@ def _expected(actions: Sequence[Action]) -> set[State]:
 
 
 def register_traffic(action: Action, initial: Value) -> Traffic:
-    """A write writes its value, a read reads its result, and a successful cas does both."""
+    """A write or an append writes its value, a read reads its result, and a cas does both."""
 
     def needs(value: Value) -> tuple[Value, ...]:
         return () if value == initial else (value,)
 
     match action.f:
-        case "write":
+        case "write" | "append":
             return Traffic(brings=(action.value,))
         case "read":
             return Traffic(needs=() if action.outcome is Outcome.INFO else needs(action.result))
@@ -169,19 +170,15 @@ def key_value(name: str, initial: Value, mismatches: frozenset[str | None]) -> M
     """
     model = Model(
         name=name,
-        init=_absent_if_empty(initial),
+        init=absent_if_empty(initial),
         step=_key_value_step,
         functions=frozenset({"get", "read", "put", "write", "delete", "cas", "append"}),
         action=lambda operation: _key_value_action(operation, mismatches),
         shape=growing_shape,
         project=_merge_unread_texts,
-        traffic=lambda action: _key_value_traffic(action, _absent_if_empty(initial)),
+        traffic=lambda action: register_traffic(action, absent_if_empty(initial)),
     )
     return built_in(model, "kv", model.init, mismatches=(*mismatches,))
-
-
-def _absent_if_empty(value: Value) -> Value:
-    return None if value == "" else value
 
 
 def _key_value_action(operation: Operation, mismatches: frozenset[str | None]) -> Action | None:
@@ -193,13 +190,13 @@ def _key_value_action(operation: Operation, mismatches: frozenset[str | None]) -
             return Action("write", None, action.outcome)
         case Action(f="cas"):
             expected, new = expected_and_new(action)
-            return action._replace(value=(_absent_if_empty(expected), _absent_if_empty(new)))
+            return action._replace(value=(absent_if_empty(expected), absent_if_empty(new)))
         case _:
             return Action(
                 _NAMES.get(action.f, action.f),
-                _absent_if_empty(action.value),
+                absent_if_empty(action.value),
                 action.outcome,
-                _absent_if_empty(action.result),
+                absent_if_empty(action.result),
             )
 
 
@@ -236,12 +233,6 @@ def _merge_unread_texts(actions: Sequence[Action]) -> Callable[[State], State]:
     return project
 
 
-def _key_value_traffic(action: Action, initial: Value) -> Traffic:
-    if action.f == "append":
-        return Traffic(brings=(action.value,))
-    return register_traffic(action, initial)
-
-
 def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
     """A lock. If ``owned``, only the process that acquired it may release it."""
 
@@ -251,9 +242,14 @@ def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
             return action
         return action._replace(process=operation.process)
 
+    def shape(action: Action) -> Shape:
+        held = f"held by process {action.process}" if owned else "held"
+        at, to = ("free", held) if action.f == "acquire" else (held, "free")
+        return Shape(Kind.CAS, at, to)
+
     def step(state: State, action: Action) -> State | Refused:
-        shape = mutex_shape(action, owned=owned)
-        return shape.to if state == shape.at else Refused("the lock was", state)
+        _, at, to = shape(action)
+        return to if state == at else Refused("the lock was", state)
 
     model = Model(
         name=name,
@@ -261,20 +257,12 @@ def mutex(name: str, initial: State = "free", *, owned: bool) -> Model:
         step=step,
         functions=frozenset({"acquire", "release"}),
         action=to_action,
-        shape=lambda action: mutex_shape(action, owned=owned),
+        shape=shape,
         by_process=owned,
         describe=str,
     )
     kind = "owned-mutex" if owned else "mutex"
     return built_in(model, kind, None) if initial == "free" else model
-
-
-def mutex_shape(action: Action, *, owned: bool) -> Shape:
-    """Acquiring changes ``free`` to held, and releasing changes it back."""
-    held = f"held by process {action.process}" if owned else "held"
-    if action.f == "acquire":
-        return Shape(Kind.CAS, at="free", to=held)
-    return Shape(Kind.CAS, at=held, to="free")
 
 
 UNKNOWN_REGISTERS = ((UNSEEN, None),)

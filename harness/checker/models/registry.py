@@ -50,9 +50,13 @@ class Options:
     given: Mapping[str, str]
 
     def value(self, key: str, default: Value) -> Value:
-        """The value of an option (see :func:`parse_value`), or the default."""
-        text = self.given.get(key)
-        return default if text is None else parse_value(text)
+        """The value of an option: ``nil``, ``3``, ``true``, ``"a b"``. Anything else stays text."""
+        if (text := self.given.get(key)) is None:
+            return default
+        try:
+            return None if text == "nil" else freeze(json.loads(text))
+        except ValueError:
+            return text
 
     def choice(self, key: str, *words: str) -> str | None:
         """The value of an option that allows only ``words``. None if the option was not given.
@@ -63,16 +67,6 @@ class Options:
         text = self.given.get(key)
         if text is not None and text not in words:
             raise UsageError(f"{key}={text}: expected {' or '.join(words)}")
-        return text
-
-
-def parse_value(text: str) -> Value:
-    """Converts text to a value: ``nil``, ``3``, ``true``, ``"a b"``. Everything else stays text."""
-    if text == "nil":
-        return None
-    try:
-        return freeze(json.loads(text))
-    except ValueError:
         return text
 
 
@@ -109,13 +103,8 @@ def _with_initial(
 
 def _mismatches(options: Options) -> frozenset[str | None]:
     """The errors of a cas that failed because the value was not the expected one."""
-    match options.choice("failed_cas", "observed", "ignored"):
-        case "observed":
-            return frozenset({MISMATCH, None})
-        case "ignored":
-            return frozenset()
-        case _:
-            return frozenset({MISMATCH})
+    errors = {None: (MISMATCH,), "observed": (MISMATCH, None), "ignored": ()}
+    return frozenset(errors[options.choice("failed_cas", "observed", "ignored")])
 
 
 def _register(name: str, options: Options, *, cas: bool) -> Model:

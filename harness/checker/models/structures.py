@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from math import inf
 
 from harness.checker.model import (
     UNSEEN,
@@ -358,19 +359,9 @@ def _merge_unread_sums(actions: Sequence[Action]) -> Callable[[State], State]:
     seen = _read(actions)
     readings = [result for result in seen if isinstance(result, int | float)]
     deltas = [_delta(action) for action in actions if action.f == "add"]
-    highest, lowest = max(readings, default=None), min(readings, default=None)
-    rises, falls = min(deltas, default=0) >= 0, max(deltas, default=0) <= 0
-
-    def project(state: State) -> State:
-        if not isinstance(state, int):
-            return UNSEEN
-        if rises and (highest is None or state > highest):
-            return UNSEEN
-        if falls and (lowest is None or state < lowest):
-            return UNSEEN
-        return state
-
-    return project
+    highest = max(readings, default=-inf) if min(deltas, default=0) >= 0 else inf
+    lowest = min(readings, default=inf) if max(deltas, default=0) <= 0 else -inf
+    return lambda state: state if isinstance(state, int) and lowest <= state <= highest else UNSEEN
 
 
 def _counter_traffic(action: Action, initial: int) -> Traffic:
@@ -398,13 +389,10 @@ def without_added(
         values |= new
 
 
-def _changes(operations: Sequence[Operation]) -> Sequence[Operation]:
-    return of_form(operations, lambda it: it.call.f != "read" and it.outcome is not Outcome.FAIL)
-
-
 def first_counts(operations: Sequence[Operation], model: Model) -> Iterator[State]:
     """The possible first values of a counter. If it only grows, they are not negative."""
-    effects = filter(None, map(model.action, distinct(_changes(operations), "written")))
+    changes = of_form(operations, lambda it: it.call.f != "read" and it.outcome is not Outcome.FAIL)
+    effects = filter(None, map(model.action, distinct(changes, "written")))
     grows = all(model.traffic(action).delta >= 0 for action in effects)
     for state in observed_states(without_added)(operations, model):
         if not grows or (isinstance(state, int) and state >= 0):

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from harness.checker.model import common_length
 from harness.checker.search.limits import Budget
 from harness.checker.transactions.facts import INITIAL, Chain, Facts
 from harness.checker.transactions.flaws import FlawKind
@@ -72,8 +73,7 @@ def _last(facts: Facts, key: Value, elements: Sequence[Value]) -> list[int]:
 
 def _differing(facts: Facts, key: Value, one: Sequence[Value], other: Sequence[Value]) -> list[int]:
     """The writers of the first elements in which two lists differ."""
-    pairs = enumerate(zip(one, other, strict=False))
-    at = next((at for at, (a, b) in pairs if a != b), min(len(one), len(other)))
+    at = common_length(one, other)
     return [*_last(facts, key, one[at : at + 1]), *_last(facts, key, other[at : at + 1])]
 
 
