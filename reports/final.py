@@ -87,7 +87,7 @@ def _details(report: Report, path: Path | None) -> tuple[str, ...]:
     if report.proof is not None:
         out += ["", *_proof(report.proof)]
     out += ["", *_logs(report)]
-    injected = f" {fault_summary(record)}." if record.plan else ""
+    injected = f" {': '.join(filter(None, fault_summary(record)))}." if record.plan else ""
     out += _wrapped(f"{report.counts.words()}.{injected}")
     out += _checks(report)
     if record.plan is None and example is not None:

@@ -61,7 +61,7 @@ def _whole(report: Report) -> str:
         licence=asset("uplot-license.txt"),
         data=Markup(embedded.data(report, found)),
         name=run_name(record),
-        fault_summary=fault_summary(record).partition(": ")[::2],
+        fault_summary=fault_summary(record),
         issue=record.extras.attempt("text for a bug report", lambda: issue.text(report), ""),
         inside=inside,
         **_pictures(report, found, inside),

@@ -207,21 +207,22 @@ def report_path(record: RunRecord) -> Path | None:
     return None if record.plan is None else record.folder / "report.html"
 
 
-def fault_summary(record: RunRecord) -> str:
-    """How many faults took effect, and how many were undone.
+def fault_summary(record: RunRecord) -> tuple[str, str]:
+    """The number of faults, and how many took effect and were undone.
 
-    For example: ``5 faults: all took effect, 4 undone``.
+    For example: ``5 faults`` and ``all took effect, 4 undone``.
     """
     faults = record.faults
     if not faults:
-        return "No faults"
+        return "No faults", ""
     proven = sum(fault.took_effect.holds for fault in faults)
     undone = sum(fault.healed.holds for fault in faults)
     if len(faults) == 1:
         effect = "not checked" if faults[0].is_unchecked else "no effect"
-        return f"1 fault: {'took effect' if proven else effect}, {'' if undone else 'not '}undone"
+        effect = "took effect" if proven else effect
+        return "1 fault", f"{effect}, {'' if undone else 'not '}undone"
     all_or = ("all" if number == len(faults) else str(number) for number in (proven, undone))
-    return f"{counted(len(faults), 'fault')}: {next(all_or)} took effect, {next(all_or)} undone"
+    return counted(len(faults), "fault"), f"{next(all_or)} took effect, {next(all_or)} undone"
 
 
 def clock_words(record: RunRecord) -> str:

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.core.errors import FormatError
 from harness.core.machine_clocks import READINGS
 from harness.store.layout import FAULTS, HISTORY, NODES, SAMPLES
-from harness.store.load import find_traces, load_digest
+from harness.store.load import find_traces, load_judgement
 from harness.traces.reader import without_messages
 
 _SENTENCE = re.compile(rb'"words":"(?:[^"\\]|\\.)*"')
@@ -31,9 +31,9 @@ def digest(folder: Path) -> str:
     """
     # The first release hashed every byte, and its files do not say so.
     with suppress(FormatError):
-        stored = load_digest(folder)
-        if stored and stored == _hash(folder, every_byte=True):
-            return stored
+        stored = load_judgement(folder)
+        if stored and stored.digest and stored.digest == _hash(folder, every_byte=True):
+            return stored.digest
     return comparable_digest(folder)
 
 

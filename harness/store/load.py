@@ -72,7 +72,7 @@ def load_run(folder: Path) -> RunRecord:
     header, history = _history(folder)
     faults = load_faults(folder)
     samples = list(_lines(folder / SAMPLES, SampleLine))
-    judgement = _read(folder / VERDICT, Judgement)
+    judgement = load_judgement(folder)
     duration_ns = _duration(meta, history, faults, samples)
     nodes = plan.nodes if plan else header.nodes
     judgement = judgement and completed(judgement, nodes)
@@ -122,8 +122,8 @@ def list_runs(out: Path, most: int | None = None) -> Iterator[Listed]:
 def list_run(folder: Path) -> Listed:
     """A summary of a run for a list. If the run is damaged, the summary has the reason."""
     try:
-        ending = load_ending(folder)
-        if ending is None:
+        judgement = load_judgement(folder) if is_run_folder(folder) else None
+        if judgement is None:
             meta = load_meta(folder)
             phase = meta.phases[-1].name if meta.phases else "set-up"
             newest = max(path.stat().st_mtime for path in folder.iterdir())
@@ -132,29 +132,17 @@ def list_run(folder: Path) -> Listed:
             return Listed(folder, "unfinished", f"cut off in phase {phase}, before the checks")
     except (HarnessError, OSError) as error:
         return Listed(folder, "damaged", str(error))
+    ending = judgement.ending
     return Listed(folder, ending.word, ending.sentence, ending.adequacy.figures)
 
 
-def load_digest(folder: Path) -> str:
-    """The digest in a run's verdict. Empty if there is none.
+def load_judgement(folder: Path) -> Judgement | None:
+    """The content of verdict.json. None if there is none.
 
     Raises:
-        FormatError: verdict.json is damaged, or of a newer version.
+        FormatError: the file is damaged, or of a newer version.
     """
-    judgement = _read(folder / VERDICT, Judgement)
-    return judgement.digest if judgement else ""
-
-
-def load_ending(folder: Path) -> Ending | None:
-    """How a run ended. None if there is no verdict. This is fast, because the history is not read.
-
-    Raises:
-        UsageError: this is not the folder of a run.
-        FormatError: verdict.json is damaged, or of a newer version.
-    """
-    _must_be_run(folder)
-    judgement = _read(folder / VERDICT, Judgement)
-    return judgement.ending if judgement else None
+    return _read(folder / VERDICT, Judgement)
 
 
 def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
@@ -190,7 +178,8 @@ def load_meta(folder: Path) -> Meta:
         UsageError: this is not the folder of a run.
         FormatError: the file is damaged, or of a newer version.
     """
-    _must_be_run(folder)
+    if not is_run_folder(folder):
+        raise UsageError(f"{folder}: not the folder of a run (it has no {PLAN})")
     return _read(folder / META, Meta) or Meta(STORED[META].version, started_utc="")
 
 
@@ -200,9 +189,7 @@ def load_faults(folder: Path) -> tuple[FaultRecord, ...]:
     Raises:
         FormatError: the file is damaged, or of a newer version.
     """
-    records: dict[str, FaultRecord] = {}
-    for line in _lines(folder / FAULTS, FaultLine):
-        records[line.record.id] = line.record
+    records = {line.record.id: line.record for line in _lines(folder / FAULTS, FaultLine)}
     return tuple(sorted(records.values(), key=lambda record: (record.asked_ns, record.id)))
 
 
@@ -223,11 +210,6 @@ def _machine_clocks(folder: Path) -> dict[str, MachineClock]:
 
 def _has_line(path: Path) -> bool:
     return b"\n" in (_content(path) or b"")
-
-
-def _must_be_run(folder: Path) -> None:
-    if not is_run_folder(folder):
-        raise UsageError(f"{folder}: not the folder of a run (it has no {PLAN})")
 
 
 def _content(path: Path, most: int = -1) -> bytes | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median
@@ -10,7 +11,7 @@ from typing import TypeAlias
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.suites.novelty import Origin, Tested
+from harness.suites.novelty import Novelty, Origin, Tested
 
 Z95 = 1.959963984540054
 """The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
@@ -120,11 +121,9 @@ def unreached(tried: Iterable[RunSummary]) -> str:
     The behaviour of the target at these limits is untested. The line is empty if every limit was
     reached.
     """
-    reached: dict[str, bool] = {}
-    for item in tried:
-        for name, was in item.limits.items():
-            reached[name] = reached.get(name, False) or was
-    names = ", ".join(name for name, was in reached.items() if not was)
+    limits = [limit for item in tried for limit in item.limits.items()]
+    reached = {name for name, was in limits if was}
+    names = ", ".join(name for name in dict(limits) if name not in reached)
     return f"limits that no run reached: {names}" if names else ""
 
 
@@ -194,10 +193,7 @@ class Score:
     @property
     def found_by(self) -> dict[str, int]:
         """The number of runs in which each check found a violation, the highest number first."""
-        counts: dict[str, int] = {}
-        for item in self.tried:
-            for name in item.found_by:
-                counts[name] = counts.get(name, 0) + 1
+        counts = Counter(name for item in self.tried for name in item.found_by)
         return dict(sorted(counts.items(), key=lambda pair: (-pair[1], pair[0])))
 
     @property
@@ -293,7 +289,7 @@ class Failure:
     @property
     def new(self) -> bool:
         """Whether a change of the code or of the options is the likely reason."""
-        return self.origin.novelty.new
+        return self.origin.novelty in (Novelty.CHANGED, Novelty.UNCOMPARED)
 
     @property
     def since(self) -> str:

@@ -50,11 +50,6 @@ class Novelty(Enum):
     KNOWN = "known"
     """An earlier suite found it, and it was not fixed since."""
 
-    @property
-    def new(self) -> bool:
-        """Whether a change of the code or of the options is the likely reason."""
-        return self in (Novelty.CHANGED, Novelty.UNCOMPARED)
-
 
 @dataclass(frozen=True, slots=True)
 class Tally:

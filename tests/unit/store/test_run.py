@@ -20,7 +20,7 @@ from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode, Verdict
 from harness.histories.guesses.numbers import EQUAL
 from harness.store import RunFolder, load_evidence, load_meta, load_run
-from harness.store.load import load_ending
+from harness.store.load import load_judgement
 from harness.store.roles import roles_from_samples
 from harness.store.run import save_judgement
 
@@ -70,7 +70,9 @@ def test_a_finished_run(tmp_path: Path) -> None:
     assert record.started_utc == "2026-01-02T03:04:05+00:00"
     assert record.faults == (ENDED,)
     assert record.results == (RESULT,)
-    assert record.ending == ENDING == load_ending(path)
+    stored = load_judgement(path)
+    assert stored is not None
+    assert record.ending == ENDING == stored.ending
     assert (record.duration_ns, record.load_ns) == (100, (0, 70))
     assert [item.outcome for item in record.history.operations] == [Outcome.OK, Outcome.OK]
     assert record.logs["n1"].endswith("line 99999\n")
@@ -157,7 +159,7 @@ def test_an_interrupted_run_loads(tmp_path: Path) -> None:
             file.write(b'{"index":3,"ty')
     record = load_run(path)
     assert (record.ending.word, record.ending.exit_code) == ("interrupted", ExitCode.INTERRUPTED)
-    assert load_ending(path) is None
+    assert load_judgement(path) is None
     assert len(record.history) == 2
     assert record.history.operations[1].outcome is Outcome.INFO
     assert len(record.history.warnings) == 1
@@ -216,7 +218,7 @@ def test_a_folder_that_cannot_be_created(tmp_path: Path) -> None:
 
 def test_other_folders_are_refused(tmp_path: Path) -> None:
     for path in (tmp_path, tmp_path / "nothing"):
-        for load in (load_run, load_evidence, load_meta, load_ending):
+        for load in (load_run, load_evidence, load_meta):
             with pytest.raises(UsageError, match="not the folder of a run"):
                 load(path)
 
