@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import ClassVar
 
 from harness.checker.anomalies.results import counted, listed, sentence_of
 from harness.checker.invariants.invariant import Invariant
@@ -96,32 +97,47 @@ def unplanned(planned: Collection[str], evidence: Evidence) -> list[UnplannedTra
     ]
 
 
-@dataclass(frozen=True, slots=True)
 class _Pass:
     """The result of reading the traces once.
 
     ``problem`` says why the traces prove nothing. None if they are usable.
     """
 
-    key: tuple[object, ...]
-    traces: Mapping[str, Path]
-    watch: InvariantMonitor
-    problem: str | None
-    limit: str | None
+    last: ClassVar[_Pass | None] = None
+    """The last pass, which all checks of a run use."""
 
-
-class _Cache:
-    """Keeps the result of the last pass over the traces, because all checks of a run use it."""
-
-    last: _Pass | None = None
+    def __init__(self, key: tuple[object, ...], evidence: Evidence, limits: Limits) -> None:
+        budget = Budget(limits)
+        unseen = [node for node in evidence.nodes if node not in evidence.traces]
+        torn = [node for fault in evidence.faults for node in fault.nodes_with(Effect.TAIL_LOST)]
+        error_ns = uncertainty_ns(evidence.clocks)
+        watch = InvariantMonitor(evidence.nodes, unseen, torn, evidence.origin_ns, error_ns)
+        self.key, self.traces, self.watch = key, evidence.traces, watch
+        self.problem: str | None = None
+        self.limit: str | None = None
+        try:
+            with gc_disabled():
+                for line in merged(evidence.traces, evidence.clocks, skip=OPTIONAL):
+                    watch.line(line)
+                    if watch.lines % 1024 == 0:
+                        budget.check()
+        except LimitReached as reached:
+            self.limit = reached.words
+            self.problem = f"gave up after {reached.words}"
+        except (TraceDamage, OSError) as error:
+            self.problem = str(error)
+        if self.problem is None and watch.silent():
+            self.problem = f"no trace of {listed(watch.silent())}"
+        if self.problem is None:
+            watch.finish()
 
 
 def _pass(evidence: Evidence, limits: Limits) -> _Pass:
     """Reads the traces, or returns the last result if nothing has changed since."""
     key = (evidence.nodes, evidence.clocks, limits, *map(_stamp, evidence.traces.values()))
-    last = _Cache.last
+    last = _Pass.last
     if last is None or last.traces is not evidence.traces or last.key != key:
-        last = _Cache.last = _read(key, evidence, limits)
+        last = _Pass.last = _Pass(key, evidence, limits)
     return last
 
 
@@ -131,32 +147,6 @@ def _stamp(path: Path) -> tuple[int, int] | None:
     except OSError:
         return None
     return status.st_size, status.st_mtime_ns
-
-
-def _read(key: tuple[object, ...], evidence: Evidence, limits: Limits) -> _Pass:
-    budget = Budget(limits)
-    unseen = [node for node in evidence.nodes if node not in evidence.traces]
-    torn = [node for fault in evidence.faults for node in fault.nodes_with(Effect.TAIL_LOST)]
-    error_ns = uncertainty_ns(evidence.clocks)
-    watch = InvariantMonitor(evidence.nodes, unseen, torn, evidence.origin_ns, error_ns)
-    problem: str | None = None
-    limit: str | None = None
-    try:
-        with gc_disabled():
-            for line in merged(evidence.traces, evidence.clocks, skip=OPTIONAL):
-                watch.line(line)
-                if watch.lines % 1024 == 0:
-                    budget.check()
-    except LimitReached as reached:
-        limit = reached.words
-        problem = f"gave up after {reached.words}"
-    except (TraceDamage, OSError) as error:
-        problem = str(error)
-    if problem is None and watch.silent():
-        problem = f"no trace of {listed(watch.silent())}"
-    if problem is None:
-        watch.finish()
-    return _Pass(key, evidence.traces, watch, problem, limit)
 
 
 def _with_writes(invariant: Invariant, evidence: Evidence) -> Iterator[Anomaly]:

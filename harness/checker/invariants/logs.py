@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from harness.checker.anomalies.results import counted
-from harness.checker.invariants.invariant import Invariant
+from harness.checker.invariants.invariant import Invariant, Step
 from harness.core import findings
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
@@ -66,16 +66,14 @@ class LogMatching(Invariant):
 
     def _differs(self, t: int, name: str, index: int, term: int, new: Link, known: Link) -> None:
         entry = f"entry {index} of term {term}"
-        same = known.node == name
+        where = "before" if known.node == name else f"on {known.node}"
         if new.sum != known.sum and new.sum and known.sum:
-            than = "before" if same else f"on {known.node}"
-            sentence = f"{entry.capitalize()} has a different content on {name} than {than}."
+            sentence = f"{entry.capitalize()} has a different content on {name} than {where}."
         elif new.before is None or known.before is None:
             if known.before is None:
                 self.links[index, term] = new
             return
         elif new.before != known.before:
-            where = "before" if same else f"on {known.node}"
             sentence = (
                 f"{entry.capitalize()} follows an entry of term {new.before} on {name}, but "
                 f"followed one of term {known.before} {where}."
@@ -110,6 +108,10 @@ class Commitment:
     settled: int
     node: str
     t: int
+
+    def step(self, index: int) -> Step:
+        """The commit as a step of a proof."""
+        return self.t, self.node, f"committed entry {index} of term {self.term}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,8 +197,7 @@ class LeaderCompleteness(Invariant):
             f"{node.name} committed an entry of term {term} at index {index}, where {known.node} "
             f"had committed one of term {known.term}."
         )
-        first = (known.t, known.node, f"committed entry {index} of term {known.term}")
-        steps = (first, (t, node.name, f"committed entry {index} of term {term}"))
+        steps = (known.step(index), (t, node.name, f"committed entry {index} of term {term}"))
         kind = findings.COMMITTED_ENTRY_CHANGED
         self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))
 
@@ -263,10 +264,7 @@ class LeaderCompleteness(Invariant):
             f"{leader.node} became leader of term {leader.term} without {entry}, which was "
             f"committed in term {known.settled}."
         )
-        steps = (
-            (known.t, known.node, f"committed {entry}"),
-            (leader.t, leader.node, f"became leader of term {leader.term}"),
-        )
+        steps = (known.step(index), (leader.t, leader.node, f"became leader of term {leader.term}"))
         kind, lacking = findings.LEADER_LACKS_A_COMMITTED_ENTRY, (index, known.term)
         self.report(kind, sentence, t, leader.node, steps=sorted(steps), entry=lacking)
 
@@ -280,10 +278,7 @@ class LeaderCompleteness(Invariant):
             if not any(first <= index <= last and term == known.term for first, last, term in runs):
                 entry = f"entry {index} of term {known.term}"
                 sentence = f"{node.name} removed {entry}, although it knew that it was committed."
-                steps = (
-                    (known.t, known.node, f"committed {entry}"),
-                    (t, node.name, "removed it"),
-                )
+                steps = (known.step(index), (t, node.name, "removed it"))
                 kind = findings.COMMITTED_ENTRY_WAS_DROPPED
                 self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))
                 return

@@ -87,13 +87,8 @@ class MajorityCommit(Invariant):
         return [name for name, one in self.cluster.nodes.items() if one.had(index, term)]
 
     def _is_majority(self, having: Sequence[str], tried: Sequence[Sequence[str]]) -> bool:
-        return any(2 * self._count_possible(voters, having) > len(voters) for voters in tried)
-
-    def _count_possible(self, voters: Sequence[str], having: Sequence[str]) -> int:
-        return sum(
-            voter in having or voter in self.unseen or voter not in self.cluster.nodes
-            for voter in voters
-        )
+        lacking = self.cluster.nodes.keys() - self.unseen - {*having}
+        return any(2 * sum(it not in lacking for it in voters) > len(voters) for voters in tried)
 
     def words(self) -> str:
         """Says what was checked: ``120 acknowledgements``."""
