@@ -243,9 +243,6 @@ class Guest(Agent):
             await self._service(node).resume()
             self._journal.record(PAUSE, node, None)
 
-    def _do_state(self, node: str) -> Answer:
-        return dict(zip(("state", "pid"), self._service(node).state()))
-
     def _do_limit(
         self, node: str, name: str, cpu: float | None, memory: int | None, files: bool
     ) -> None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 import socket
 import struct
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from ipaddress import IPv6Interface
+from ipaddress import IPv6Interface, ip_address
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.agent import linux
 from harness.agent.netlink import Netlink, attributes
@@ -21,7 +22,7 @@ CLIENTS = "clients"
 """The name that stands for all clients, as the source of a link."""
 
 # Constants of linux/netlink.h, linux/sock_diag.h and net/tcp_states.h.
-_SOCK_DIAG, _BY_FAMILY, _LISTEN = 4, 20, 10
+_SOCK_DIAG, _BY_FAMILY, LISTEN = 4, 20, 10
 # Constants of linux/rtnetlink.h and linux/if_addr.h.
 _ROUTE, _GET_ADDRESS, _LOCAL = 0, 22, 2
 
@@ -146,24 +147,47 @@ def listening_ports(machine: Machine | None = None) -> list[int]:
     """
     with linux.in_netns(machine.netns if machine else None):
         try:
-            return sorted({*_listening_by_netlink()})
+            found = dump_sockets(socket.IPPROTO_TCP, 1 << LISTEN)
+            return sorted({int.from_bytes(it[4:6], "big") for _, it in found})
         except OSError:  # the kernel has no sock_diag(7)
-            return sorted({*_listening_by_proc()})
+            return sorted({it.port for it in tcp_sockets(None) if it.state == LISTEN})
 
 
-def _listening_by_netlink() -> Iterator[int]:
+def dump_sockets(protocol: int, states: int, extensions: int = 0) -> Iterator[tuple[int, bytes]]:
+    """The family and the ``inet_diag_msg`` of each socket in this namespace (sock_diag(7))."""
     with closing(Netlink(_SOCK_DIAG)) as netlink:
         for family in (socket.AF_INET, socket.AF_INET6):
-            request = struct.pack("=BBxxI48x", family, socket.IPPROTO_TCP, 1 << _LISTEN)
-            yield from (int.from_bytes(it[4:6], "big") for it in netlink.dump(_BY_FAMILY, request))
+            request = struct.pack("=BBBxI48x", family, protocol, extensions, states)
+            yield from ((family, it) for it in netlink.dump(_BY_FAMILY, request))
 
 
-def _listening_by_proc() -> Iterator[int]:
-    """This takes milliseconds, because the kernel searches the connections of all namespaces."""
+class TcpSocket(NamedTuple):
+    """A TCP socket of a node. ``source`` is the port of the other side."""
+
+    host: str
+    port: int
+    source: int
+    state: int
+    inode: int
+
+
+def tcp_sockets(netns: int | None) -> Iterator[TcpSocket]:
+    """Reads /proc. This takes milliseconds, because the kernel searches all namespaces."""
     tables = [Path("/proc/thread-self/net", name) for name in ("tcp", "tcp6")]
-    lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
-    rows = (line.split() for line in lines)
-    return (int(row[1].rpartition(":")[2], 16) for row in rows if int(row[3], 16) == _LISTEN)
+    with linux.in_netns(netns):
+        lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
+    for row in map(str.split, lines):
+        (digits, port), source = row[1].split(":"), row[2].split(":")[1]
+        words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]
+        address = ip_address(struct.pack(f"={len(words)}I", *words))
+        host = str(getattr(address, "ipv4_mapped", None) or address)
+        yield TcpSocket(host, int(port, 16), int(source, 16), int(row[3], 16), int(row[9]))
+
+
+def socket_inodes(pids: Iterable[int]) -> set[int]:
+    """The sockets that these processes have open."""
+    targets = (it for pid in pids for _, it in open_files(pid))
+    return {int(it[len("socket:[") : -1]) for it in targets if it.startswith("socket:[")}
 
 
 def ipv4_addresses(netns: int) -> list[str]:

@@ -44,8 +44,7 @@ def enter() -> None:
     child = os.fork()
     if child:
         # Only the child may hold the pipes to the harness, so that they close when it ends.
-        os.closerange(0, 3)
-        os.closerange(3, 256)
+        os.closerange(0, 256)
         _, status = os.waitpid(child, 0)
         os._exit(os.waitstatus_to_exitcode(status) & 0xFF)
     linux.die_with_parent()

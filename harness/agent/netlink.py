@@ -105,15 +105,7 @@ class Netlink:
         Raises:
             OSError: the kernel refused. The message begins with ``action``.
         """
-        self._sequence += 1
-        self.socket.send(encode(Message(kind, flags | REQUEST | ACK, self._sequence, body)))
-        while True:
-            for message in decode(self.socket.recv(_RECEIVE)):
-                if message.kind == _ERROR and message.sequence == self._sequence:
-                    (number,) = struct.unpack_from("=i", message.body)
-                    if number:
-                        raise OSError(-number, f"{action}: {os.strerror(-number)}")
-                    return
+        list(self._exchange(f"{action}: ", kind, flags | ACK, body))
 
     def dump(self, kind: int, body: bytes) -> Iterator[bytes]:
         """Requests a list, and yields the body of each of its messages.
@@ -121,14 +113,18 @@ class Netlink:
         Raises:
             OSError: the kernel refused.
         """
+        return self._exchange("", kind, _DUMP, body)
+
+    def _exchange(self, prefix: str, kind: int, flags: int, body: bytes) -> Iterator[bytes]:
+        """Sends a request, and yields the bodies that arrive before its result."""
         self._sequence += 1
-        self.socket.send(encode(Message(kind, REQUEST | _DUMP, self._sequence, body)))
+        self.socket.send(encode(Message(kind, flags | REQUEST, self._sequence, body)))
         while True:
             for message in decode(self.socket.recv(_RECEIVE)):
-                if message.kind in (_ERROR, _DONE):
+                if message.kind in (_ERROR, _DONE) and message.sequence == self._sequence:
                     (number,) = struct.unpack_from("=i", message.body)
                     if number:
-                        raise OSError(-number, os.strerror(-number))
+                        raise OSError(-number, prefix + os.strerror(-number))
                     return
                 yield message.body
 

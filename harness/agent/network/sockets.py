@@ -6,17 +6,16 @@ import asyncio
 import os
 import socket
 import struct
-from collections.abc import Collection, Iterable, Iterator
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Collection, Iterator
+from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
 from harness.agent import linux, machines
-from harness.agent.machines import Machine
-from harness.agent.netlink import Netlink, attributes
+from harness.agent.machines import LISTEN, Machine, socket_inodes
+from harness.agent.netlink import attributes
 
-# Constants of linux/sock_diag.h, linux/inet_diag.h, net/tcp_states.h and linux/if_ether.h.
-_SOCK_DIAG, _BY_FAMILY, _INFO = 4, 20, 2
-_ESTABLISHED, _LISTEN, _ALL_STATES = 1, 10, 0xFFF
+# Constants of linux/inet_diag.h, net/tcp_states.h and linux/if_ether.h.
+_INFO, _ESTABLISHED, _ALL_STATES = 2, 1, 0xFFF
 _IPV4, _IPV6 = 0x0800, 0x86DD
 _TCP_INFO = struct.Struct("=52xII60xQQ")
 _HEADERS_BYTES = 64
@@ -63,15 +62,15 @@ class ServerSockets:
             with linux.in_netns(netns):
                 tcp, udp = list(_listed(socket.IPPROTO_TCP)), list(_listed(socket.IPPROTO_UDP))
         if machine.shared:
-            own = _inodes(pids)
+            own = socket_inodes(pids)
             own |= _of_local_proxies(own, tcp)
         else:
             own = {it.inode for it in tcp + udp if it.inode and it.local[0] != _DOCKER_DNS}
-            own -= _inodes([os.getpid()])
-        self.listening = {it.local for it in tcp if it.inode in own and it.state == _LISTEN}
+            own -= socket_inodes([os.getpid()])
+        self.listening = {it.local for it in tcp if it.inode in own and it.state == LISTEN}
         self.ports = {port for _, port in self.listening}
         self.udp_ports = {it.local[1] for it in udp if it.inode in own}
-        self.tcp = [it for it in tcp if it.inode in own and it.state != _LISTEN]
+        self.tcp = [it for it in tcp if it.inode in own and it.state != LISTEN]
         self.closed = [it for it in tcp if not it.inode]
 
     def established(self) -> list[Socket]:
@@ -80,30 +79,21 @@ class ServerSockets:
 
 
 def _listed(protocol: int) -> Iterator[Socket]:
-    with closing(Netlink(_SOCK_DIAG)) as netlink:
-        for family in (socket.AF_INET, socket.AF_INET6):
-            request = struct.pack("=BBBxI48x", family, protocol, 1 << (_INFO - 1), _ALL_STATES)
-            for body in netlink.dump(_BY_FAMILY, request):
-                port, remote_port, address, remote = struct.unpack_from("!HH16s16s", body, 4)
-                info = dict(attributes(body[72:])).get(_INFO, b"").ljust(_TCP_INFO.size, b"\0")
-                yield Socket(
-                    (_address(family, address), port),
-                    (_address(family, remote), remote_port),
-                    body[1],
-                    struct.unpack_from("=I", body, 68)[0],
-                    *_TCP_INFO.unpack_from(info),
-                )
+    for family, body in machines.dump_sockets(protocol, _ALL_STATES, 1 << (_INFO - 1)):
+        port, remote_port, address, remote = struct.unpack_from("!HH16s16s", body, 4)
+        info = dict(attributes(body[72:])).get(_INFO, b"").ljust(_TCP_INFO.size, b"\0")
+        yield Socket(
+            (_address(family, address), port),
+            (_address(family, remote), remote_port),
+            body[1],
+            struct.unpack_from("=I", body, 68)[0],
+            *_TCP_INFO.unpack_from(info),
+        )
 
 
 def _address(family: int, packed: bytes) -> str:
     size = 4 if family == socket.AF_INET else 16
     return socket.inet_ntop(family, packed[:size]).removeprefix("::ffff:")
-
-
-def _inodes(pids: Iterable[int]) -> set[int]:
-    """The sockets that these processes have open."""
-    targets = (it for pid in pids for _, it in machines.open_files(pid))
-    return {int(it[len("socket:[") : -1]) for it in targets if it.startswith("socket:[")}
 
 
 def _of_local_proxies(own: set[int], tcp: Collection[Socket]) -> set[int]:
@@ -113,10 +103,10 @@ def _of_local_proxies(own: set[int], tcp: Collection[Socket]) -> set[int]:
         for it in tcp
         if it.inode in own and (it.remote[0] == it.local[0] or it.remote[0].startswith("127."))
     }
-    listeners = {it.inode for it in tcp if it.state == _LISTEN and it.local[1] in called} - own
+    listeners = {it.inode for it in tcp if it.state == LISTEN and it.local[1] in called} - own
     if not listeners:
         return set()
-    by_process = (_inodes([it.pid]) for it in machines.find_processes())
+    by_process = (socket_inodes([it.pid]) for it in machines.find_processes())
     return {it for inodes in by_process if inodes & listeners for it in inodes}
 
 

@@ -11,21 +11,17 @@ import base64
 import errno
 import os
 import socket
-import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
-from ipaddress import ip_address
-from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 from harness.agent import linux, machines
-from harness.agent.machines import Machine
+from harness.agent.machines import LISTEN, Machine, tcp_sockets
 from harness.agent.network.tcp_proxy import reset_at_close
 
 BUFFER_BYTES = 1 << 17
 """With more data than this in a buffer, its source must wait."""
 _TRY_S = 1.0
-_LISTEN = 10
 
 
 class _Connection(asyncio.Protocol):
@@ -174,10 +170,10 @@ class Tunnels:
             opened = socket.create_server(("", 0))
         port = opened.getsockname()[1]
         self._expecting[node, port] = opened
-        files = set(_open_files(machine))
+        own = machines.socket_inodes(it.pid for it in machines.server_processes(machine))
         hosts = ("0.0.0.0", "::", machine.address)
-        rows = (it for it in _tcp_sockets(machine) if it.state == _LISTEN and it.host in hosts)
-        return {"port": port, "server": sorted({it.port for it in rows if it.file in files})}
+        rows = (it for it in tcp_sockets(machine.netns) if it.state == LISTEN and it.host in hosts)
+        return {"port": port, "server": sorted({it.port for it in rows if it.inode in own})}
 
     def arrived(self, node: str, port: int, sent: list[tuple[int, int]]) -> dict[str, Any]:
         """Closes the port of :meth:`expect`, and returns the ``ports`` that the harness reached.
@@ -186,38 +182,7 @@ class Tunnels:
         port. That does not matter at the agent's port, because only the harness knows that port.
         """
         with self._expecting.pop((node, port)):
-            rows = _tcp_sockets(self._machine(node))
-            found = {(it.port, it.source) for it in rows if it.state != _LISTEN}
+            rows = tcp_sockets(self._machine(node).netns)
+            found = {(it.port, it.source) for it in rows if it.state != LISTEN}
         used = port in (to for to, _ in found)
         return {"ports": [to for to, at in sent if (to, at) in found or (to == port and used)]}
-
-
-class _Socket(NamedTuple):
-    """A TCP socket of a node. ``source`` is the port of the other side."""
-
-    host: str
-    port: int
-    source: int
-    state: int
-    file: str
-
-
-def _tcp_sockets(machine: Machine) -> Iterator[_Socket]:
-    tables = [Path("/proc/thread-self/net", name) for name in ("tcp", "tcp6")]
-    with linux.in_netns(machine.netns):
-        lines = [line for it in tables if it.exists() for line in it.read_text().splitlines()[1:]]
-    for row in map(str.split, lines):
-        (digits, port), source = row[1].split(":"), row[2].split(":")[1]
-        words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]
-        address = ip_address(struct.pack(f"={len(words)}I", *words))
-        host = str(getattr(address, "ipv4_mapped", None) or address)
-        yield _Socket(host, int(port, 16), int(source, 16), int(row[3], 16), f"socket:[{row[9]}]")
-
-
-def _open_files(machine: Machine) -> Iterator[str]:
-    for process in machines.server_processes(machine):
-        # The process may end or close a file meanwhile, or belong to another user.
-        with suppress(OSError):
-            for link in Path(f"/proc/{process.pid}/fd").iterdir():
-                with suppress(OSError):
-                    yield str(link.readlink())

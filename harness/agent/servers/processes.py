@@ -72,11 +72,6 @@ async def stop(find: Find, timeout_s: float) -> bool:
         Whether SIGTERM was enough.
     """
     send(find(), signal.SIGTERM)
-    return await await_end(find, timeout_s)
-
-
-async def await_end(find: Find, timeout_s: float) -> bool:
-    """Waits for the server's end, and kills it after ``timeout_s``. Returns whether it ended."""
     deadline = time.monotonic() + timeout_s
     while find():
         if time.monotonic() > deadline:

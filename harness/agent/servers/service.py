@@ -64,10 +64,6 @@ class Service:
         """Opens the network namespace in which the server's links are cut."""
         return linux.open_netns()
 
-    def state(self) -> tuple[str, int | None]:
-        """See :func:`harness.agent.servers.processes.state`."""
-        return processes.state(self.processes())
-
     async def kill(self) -> None:
         """Kills the server. It stays down until :meth:`start`."""
         await processes.send_until_effect(self.processes, signal.SIGKILL)

@@ -46,7 +46,7 @@ def test_only_a_server_that_was_about_to_end_is_replaced(tmp_path: Path) -> None
         (second,) = service.processes()
         assert second.pid != first.pid
         asyncio.run(service.revive(signalled, is_starting=False))
-        assert service.state() == ("running", second.pid)
+        assert processes.state(service.processes()) == ("running", second.pid)
     finally:
         asyncio.run(service.kill())
         processes.reap()
