@@ -16,6 +16,7 @@ import msgspec
 from harness.core.cluster import Cluster
 from harness.core.record import record
 from harness.core.simulation import Exchanges
+from harness.target.adapters.closing import Closing
 
 
 class NotSent(Exception):
@@ -55,7 +56,7 @@ def is_simulated(kind: type[Cluster]) -> bool:
     return issubclass(kind, Exchanges)
 
 
-class SimulatedHttp:
+class SimulatedHttp(Closing):
     """Sends requests to a node of a simulated cluster."""
 
     def __init__(self, cluster: Exchanges, node: str) -> None:
@@ -87,14 +88,13 @@ async def query(
     Closes the connection afterwards.
     """
     try:
-        return await http.request(method, path, body, timeout_s)
+        async with http:
+            return await http.request(method, path, body, timeout_s)
     except (NotSent, Broken, TimeoutError):
         return None
-    finally:
-        await http.close()
 
 
-class HttpClient:
+class HttpClient(Closing):
     """An HTTP client for one node. Its connection stays open between requests.
 
     It connects at the first request, and again when the connection has broken. A request raises

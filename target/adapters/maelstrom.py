@@ -28,7 +28,7 @@ DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
 
 After any other error the outcome is unknown.
 """
-_ABSENT, _MISMATCH, _UNAVAILABLE = 20, 22, 11
+_ABSENT, _MISMATCH = 20, 22
 
 SETTLE_S = 10.0
 """How long the harness waits until nodes that gossip agree. After that, the run starts anyway."""

@@ -141,13 +141,11 @@ async def _post(cluster: Cluster, node: str, path: str, body: object, timeout_s:
     Raises:
         NodeFailure: the node refused, or did not answer.
     """
-    http = connect(cluster, node, CLIENT_PORT)
     try:
-        answer = await http.request("POST", path, body, timeout_s)
+        async with connect(cluster, node, CLIENT_PORT) as http:
+            answer = await http.request("POST", path, body, timeout_s)
     except (NotSent, Broken, TimeoutError) as error:
         raise NodeFailure(f"{node}: {str(error) or 'no answer in time'}") from error
-    finally:
-        await http.close()
     if answer.status != 200:
         raise NodeFailure(f"{node}: {answer.body.get('error')}")
     return answer.body["value"]

@@ -254,7 +254,13 @@ class RaftClient:
         *,
         writes: bool,
     ) -> Completion:
-        """Sends a request. A write gets the next number of the session."""
+        """Sends a request until it is answered or definitely refused, or until it times out.
+
+        If an earlier attempt may have taken effect, the outcome stays unknown even if a later
+        attempt is refused. This does not apply to reads, because they have no effect.
+
+        A write gets the next number of the session.
+        """
         if writes and self._session is not None:
             self._seq += 1
             self._writes += 1
@@ -263,16 +269,6 @@ class RaftClient:
                 checksum = crc32(f"{self._name}/{self._writes}".encode())
                 self._session, self._seq = f"{checksum:x}-{self._name}-{self._writes}", 1
             body = {**(body or {}), "session": self._session, "seq": self._seq}
-        return await self._send_until_answered(method, path, body, timeout_s, reads=not writes)
-
-    async def _send_until_answered(
-        self, method: str, path: str, body: object | None, timeout_s: float, *, reads: bool
-    ) -> Completion:
-        """Sends a request until it is answered or definitely refused, or until it times out.
-
-        If an earlier attempt may have taken effect, the outcome stays unknown even if a later
-        attempt is refused. This does not apply to reads, because they have no effect.
-        """
         loop = asyncio.get_running_loop()
         until = loop.time() + timeout_s
         doubt: str | None = None
@@ -283,7 +279,7 @@ class RaftClient:
                 if doubt is None:
                     return Completion(Outcome.FAIL, error=str(error), node=self._node)
             except Broken as error:
-                if not reads:
+                if writes:
                     doubt = str(error)
             except TimeoutError:
                 break
@@ -292,7 +288,7 @@ class RaftClient:
                 # The session gives every attempt the same result, so a mismatch is certain.
                 if answer.status == 200 or error_word == "mismatch" or (definite and doubt is None):
                     return self._answered(answer)
-                if not definite and not reads:
+                if not definite and writes:
                     doubt = str(error_word)
             if doubt is not None and self._session is None:
                 break  # without a session, another attempt would be another write

@@ -35,10 +35,8 @@ async def settings_of_program(program: ProgramClient) -> Settings:
 
     A program that does not know the request may treat it as a read. So only an object counts.
     """
-    try:
+    async with program:
         done = await program.invoke(SETTINGS, PROGRAM_S)
-    finally:
-        await program.close()
     if done.outcome is Outcome.OK and isinstance(answer := json.loads(str(done.value)), dict):
         return Settings.of(answer)
     return Settings(advice='Let the client answer {"f": "settings"} with {"ok": {NAME: VALUE}}.')

@@ -22,6 +22,7 @@ from harness.core.protocols import TargetOptions
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.values import freeze, thaw
+from harness.target.adapters.closing import Closing
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import expand_client
 from harness.target.adapters.custom.steps import answered_steps
@@ -35,7 +36,7 @@ SETTINGS = Call("settings", "settings")
 _LONGEST_LINE = 1 << 22
 
 
-class ProgramClient:
+class ProgramClient(Closing):
     """A client program for one node. Implements :class:`harness.core.protocols.Client`.
 
     The program starts at the first call, in the cluster's network and with ``HARNESS_NODE`` in its

@@ -202,17 +202,15 @@ class CustomTarget:
         """
         assert isinstance(self._client, type)
         node = cluster.nodes[0]
-        client = Instance(self._client, self._node(cluster, node))
         try:
-            await client.make()
-            await client.ask("set_up_cluster")
+            async with Instance(self._client, self._node(cluster, node)) as client:
+                await client.make()
+                await client.ask("set_up_cluster")
         except Exception as error:  # the servers may still be starting
             words = f"set_up_cluster() raised {type(error).__name__}: {error}"
             if isinstance(error, MISTAKES):
                 raise UsageError(f"the client has a mistake: {words}") from None
             return words + log_tail(cluster, node)
-        finally:
-            await client.close()
         self._needs_set_up = False
         return ""
 
@@ -225,11 +223,8 @@ class CustomTarget:
             UsageError: a read returned something else.
         """
         for node in await running_nodes(cluster) if self._no_value else ():
-            client = self._new_client(cluster, node)
-            try:
+            async with self._new_client(cluster, node) as client:
                 done = await client.invoke(Call("read", ABSENT), STATUS_S)
-            finally:
-                await client.close()
             if done.outcome is Outcome.OK and done.value not in self._no_value:
                 raise UsageError(
                     f"the client's read returned {show(done.value)} for a key that has no value: "
@@ -257,8 +252,7 @@ class CustomTarget:
         if call is None:
             return True, ""
         f, writes = call.f, call in PROBES and "write" in functions
-        client = self._new_client(cluster, node)
-        try:
+        async with self._new_client(cluster, node) as client:
             done = await client.invoke(call, STATUS_S)
             answered = client.answered
             if f == TXN and done.outcome is Outcome.OK and done.value != call.value:
@@ -274,8 +268,6 @@ class CustomTarget:
                 await client.invoke(Call("release", "ready", done.value), STATUS_S)
             if isinstance(client, UserClient) and client.mistake:
                 raise UsageError(f"the client has a mistake: {client.mistake}")
-        finally:
-            await client.close()
         words = "" if done.error in (None, MISMATCH) else f"{node}: {done.error}"
         if f == "read" and _NOT_FOUND.search(words):
             words += " (if a key has no value, read must return None)"
@@ -344,19 +336,15 @@ class CustomTarget:
             done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
             return done.value
-        client = None
         try:
             # This fails, too, if the cluster has ended since the question was asked.
             client = Instance(self._client, self._node(cluster, node))
-            async with asyncio.timeout(LEADER_S):
+            async with client, asyncio.timeout(LEADER_S):
                 await client.make()
                 return await client.ask("leader")
         except Exception as error:  # a client may raise anything if its node is down
             self._leader_error = f"the client's leader() raised {type(error).__name__}: {error}"
             return None
-        finally:
-            if client is not None:
-                await client.close()
 
 
 def _node_of(answer: str, cluster: Cluster) -> str | None:

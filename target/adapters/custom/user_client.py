@@ -37,6 +37,7 @@ from harness.core.operations import (
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.core.values import Value, freeze, thaw
+from harness.target.adapters.closing import Closing
 from harness.target.adapters.custom.client_node import Node, on_loop
 from harness.target.adapters.custom.connections import begin_call, open_connections
 from harness.target.adapters.custom.steps import Pauses, Steps, answered_steps
@@ -98,7 +99,7 @@ def functions_of(kind: type) -> frozenset[str]:
     return found
 
 
-class UserClient:
+class UserClient(Closing):
     """A client for one node that calls the methods of an object of the user's class.
 
     Implements :class:`harness.core.protocols.Client`. After a time-out or an unexpected exception
@@ -208,7 +209,7 @@ class UserClient:
             await instance.close()
 
 
-class Instance:
+class Instance(Closing):
     """An object of the user's class. If its methods are not coroutines, it has a thread in which
     they run."""
 

@@ -17,6 +17,7 @@ from harness.core.steps import only_reads
 from harness.core.verdict import LINEARIZABLE
 from harness.sql.dialects import COMMIT, ROLLBACK
 from harness.sql.script import REPLICA
+from harness.target.adapters.closing import Closing
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.sql.calls import Critical, Transaction
@@ -51,7 +52,7 @@ class Database:
         return session.dialect.level_at(self.level, standby=session.read_only)
 
 
-class SqlClient:
+class SqlClient(Closing):
     """A client of one node. Implements :class:`harness.core.protocols.Client`.
 
     If its node only reads, the client sends changes and final reads to the primary. It never sends
@@ -193,12 +194,6 @@ class SqlClient:
         for session in [*self._sessions.values()]:
             self._drop(session)
         await asyncio.gather(*self._closing)
-
-    async def __aenter__(self) -> SqlClient:
-        return self
-
-    async def __aexit__(self, *_error: object) -> None:
-        await self.close()
 
 
 def _words(error: Exception) -> str:

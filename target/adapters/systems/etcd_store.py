@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 from harness.core.values import Value, freeze
 from harness.target.adapters.http import HttpClient
@@ -41,10 +42,15 @@ class EtcdStore:
         wanted = [{"key": base64_text(key), "serializable": self._serializable} for key in keys]
         if len(wanted) == 1:
             return [_held(await self.ask("kv/range", wanted[0], timeout_s))]
-        body = {"success": [{"request_range": it} for it in wanted]}
-        match await self.ask("kv/txn", body, timeout_s):
-            case {"responses": list(answers)} if len(answers) == len(keys):
-                return [_held(it.get("response_range")) for it in answers]
+        _, answers = await self._ranges(wanted, timeout_s)
+        return [_held(it.get("response_range")) for it in answers]
+
+    async def _ranges(self, wanted: Sequence[object], timeout_s: float) -> tuple[Any, list[Any]]:
+        """Reads ranges in one transaction. Returns the answer, and its part for each range."""
+        asked = {"success": [{"request_range": it} for it in wanted]}
+        match await self.ask("kv/txn", asked, timeout_s):
+            case {"responses": list(answers)} as body if len(answers) == len(wanted):
+                return body, answers
         raise InDoubt("an answer that is none to a transaction")
 
     async def put(self, key: str, text: str, timeout_s: float) -> int:
@@ -77,16 +83,11 @@ class EtcdStore:
         A name that ends with a slash stands for all keys that begin with it.
         """
         wanted = [_range(it) | {"serializable": self._serializable} for it in names]
-        asked = {"success": [{"request_range": it} for it in wanted]}
-        body = await self.ask("kv/txn", asked, timeout_s)
-        match body:
-            case {"responses": list(answers)} if len(answers) == len(names):
-                rows = [row for it in answers for row in it["response_range"].get("kvs", ())]
-                return _revision(body), {
-                    b64decode(it["key"]).decode(): freeze(json.loads(b64decode(it["value"])))
-                    for it in rows
-                }
-        raise InDoubt("an answer that is none to a transaction")
+        body, answers = await self._ranges(wanted, timeout_s)
+        rows = [row for it in answers for row in it["response_range"].get("kvs", ())]
+        return _revision(body), {
+            b64decode(it["key"]).decode(): freeze(json.loads(b64decode(it["value"]))) for it in rows
+        }
 
     async def commit(
         self, names: Sequence[str], revision: int, texts: Mapping[str, str], timeout_s: float

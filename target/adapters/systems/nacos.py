@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Mapping
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 from typing import Any
 from urllib.parse import urlencode
@@ -158,13 +159,9 @@ class Nacos(CustomTarget):
         """
 
         def ask() -> Any:
-            client = AnyNode(Node(node, cluster))
-            try:
+            with closing(AnyNode(Node(node, cluster))) as client, suppress(OSError, ValueError):
                 return json.loads(client._fetch("GET", "/nacos/v1/raft/metrics")[1])
-            except (OSError, ValueError):
-                return {}
-            finally:
-                client.close()
+            return {}
 
         match await asyncio.to_thread(ask):
             case {
