@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TypeAlias
 
+from harness.agent.network.tcp_proxy import Streams
 from harness.core.cluster import (
     CLIENTS,
     ClockControl,
@@ -26,6 +27,7 @@ from harness.core.cluster import (
     LinkBehaviour,
     LinkCounts,
     NetworkControl,
+    Place,
     ProcessControl,
     ProcessState,
     Provision,
@@ -38,6 +40,8 @@ from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
+SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late"))
+TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit")
 _PROBE_TRIES = 3
 """How many datagrams a probe sends over a link at most. One could be lost in a full buffer."""
 
@@ -145,7 +149,7 @@ def _for_agent(behaviour: LinkBehaviour) -> dict[str, object]:
     return {name: value for name, value in fields.items() if value}
 
 
-class Network:
+class Network(Paths):
     """Controls the links between nodes by requests to the agent.
 
     Implements :class:`~harness.core.cluster.NetworkControl`,
@@ -154,10 +158,9 @@ class Network:
     """
 
     def __init__(self, agent: Requests, nodes: Sequence[str]) -> None:
-        self._agent = agent
+        super().__init__(agent)
         self._probe_numbers = itertools.count(1)
         self._faults = LinkFaults(nodes)
-        self._paths = Paths(agent)
         self._is_cut, self._leak = False, ""
         # Each request carries the union of all owners' wishes, so changes must not overlap.
         self._cutting = asyncio.Lock()
@@ -193,16 +196,6 @@ class Network:
         async with self._cutting, self._counting:
             answer = await self._agent.request("traffic", seconds=seconds)
         return {(source, to): count for source, to, count in answer["links"]}
-
-    async def listening(self, node: str) -> list[tuple[str, int]]:
-        answer = await self._agent.request("listening", node=node)
-        return [(host, port) for host, port in answer["addresses"]]
-
-    async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
-        return await self._paths.is_direct(links, limit_s)
-
-    async def detour(self, links: Collection[Link], within_s: float) -> str | None:
-        return await self._paths.detour(links, within_s)
 
     async def shape(self, owner: str, links: Mapping[Link, LinkBehaviour]) -> None:
         """Changes how links treat packets. Replaces the earlier changes of the fault ``owner``.
@@ -416,30 +409,51 @@ class Resources:
 
 
 @dataclass(slots=True)
-class AgentCluster:
-    """A cluster whose nodes are controlled by an agent.
+class BaseCluster:
+    """The usual parts of a :class:`~harness.core.cluster.Cluster`.
 
-    Subclasses define how clients connect to the nodes.
+    Unless a subclass changes it, the harness starts no server and clients connect directly.
     """
 
-    agent: Agent
     request: Provision
-    addresses: Mapping[str, str]
+    clocks: ClockControl = field(default_factory=UnchangeableClocks, kw_only=True)
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.request.nodes
+
+    @property
+    def addresses(self) -> Mapping[str, str]:
+        return {node: node for node in self.nodes}
+
+    def place(self, node: str) -> Place:
+        return Place(node, self.addresses, "", "", "")
+
+    def home(self, node: str) -> Path:
+        return self.request.folder / node
+
+    def address(self, node: str, port: int) -> tuple[str, int]:
+        return self.addresses[node], port
+
+    async def dial(self, node: str, port: int, timeout_s: float) -> Streams:
+        async with asyncio.timeout(timeout_s):
+            return await asyncio.open_connection(*self.address(node, port))
+
+
+@dataclass(slots=True)
+class AgentCluster(BaseCluster):
+    """A cluster whose nodes are on this host, and are controlled by one agent."""
+
+    agent: Agent
+    addresses: Mapping[str, str] = field()  # Otherwise the property would be its default.
     network: NetworkControl
     processes: ProcessControl
     resources: ResourceControl
-    nodes: tuple[str, ...] = field(init=False)
-    clocks: ClockControl = field(init=False)
     disks: DiskControl = field(init=False)
     client_network: ClientNetwork | None = field(default=None, kw_only=True)
 
     def __post_init__(self) -> None:
-        self.nodes = self.request.nodes
         self.clocks, self.disks = Clocks(self.agent), Disks(self.agent)
-
-    def home(self, node: str) -> Path:
-        """The folder on this host that is the node's home directory."""
-        return self.request.folder / node
 
 
 def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str | None:
@@ -453,7 +467,7 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
             return None
         case "partition" | "reject":
             tools: tuple[str, ...] = ("nft", "iptables")
-        case "slow" | "loss" | "rate" | "duplicate" | "reorder" | "corrupt" | "late":
+        case _ if capability in SHAPING:
             tools = ("nfqueue",)
         case "cpu" | "memory":
             tools = ("limits",)

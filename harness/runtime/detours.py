@@ -42,7 +42,11 @@ class Paths:
         """The nodes whose server has talked to another one directly at some time in the run."""
         self._ports: defaultdict[str, set[int]] = defaultdict(set)
 
-    async def is_direct(self, links: Collection[Link], limit_s: float) -> bool:
+    async def listening(self, node: str) -> list[tuple[str, int]]:
+        answer = await self._agent.request("listening", node=node)
+        return [(host, port) for host, port in answer["addresses"]]
+
+    async def is_direct(self, links: Collection[Link], limit_s: float = 0) -> bool:
         """See :class:`~harness.core.cluster.SeesConnections`."""
 
         def is_known() -> bool:

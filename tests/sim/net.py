@@ -38,10 +38,10 @@ class FakeEndpoint:
         return self.leading
 
     def arrive(self, peer: str, message: Any) -> None:
-        self.received.append((self.loop.now_ns - self.origin_ns, peer, message))
+        self.received.append((self.loop.queue.now_ns - self.origin_ns, peer, message))
 
     def disconnected(self, peer: str) -> None:
-        self.disconnects.append((self.loop.now_ns - self.origin_ns, peer))
+        self.disconnects.append((self.loop.queue.now_ns - self.origin_ns, peer))
 
     def arrive_corrupted(self, peer: str, data: bytes) -> bool:
         self.corrupted_data.append((peer, data))
@@ -66,7 +66,7 @@ class Net:
     def __init__(self, seed: int = 0, *, connected: bool = True) -> None:
         self.loop = SimLoop()
         self.network = SimNetwork(self.loop, NODES, seed)
-        self.endpoints = {node: FakeEndpoint(self.loop, self.loop.now_ns) for node in NODES}
+        self.endpoints = {node: FakeEndpoint(self.loop, self.loop.queue.now_ns) for node in NODES}
         for node, endpoint in self.endpoints.items():
             self.network.attach(node, endpoint)
         if connected:
@@ -74,7 +74,7 @@ class Net:
                 self.network.connect(node)
             self.pass_ms(5)
         for endpoint in self.endpoints.values():
-            endpoint.origin_ns = self.loop.now_ns
+            endpoint.origin_ns = self.loop.queue.now_ns
 
     def __enter__(self) -> Net:
         return self

@@ -578,9 +578,11 @@ def test_a_skewed_clock_follows_its_skew(steps: list[tuple[ClockSkew, int]]) -> 
         assert any(wrong_ns - drift_ns == pytest.approx(strobe, abs=2) for strobe in strobes)
         # A clock with another rate shows a later time sooner or later than the true clock.
         due_ms = clocks.monotonic_ns() // MS + 100
-        loop.run_until_complete(asyncio.sleep((clocks.simulated_ns(due_ms) - loop.now_ns) / 1e9))
+        loop.run_until_complete(
+            asyncio.sleep((clocks.simulated_ns(due_ms) - loop.queue.now_ns) / 1e9)
+        )
         assert 0 <= clocks.monotonic_ns() - due_ms * MS <= 10
-        assert clocks.simulated_ns(due_ms) == loop.now_ns
+        assert clocks.simulated_ns(due_ms) == loop.queue.now_ns
     loop.close()
 
 

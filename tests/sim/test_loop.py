@@ -114,7 +114,7 @@ class Player:
                 case "timer":
                     handle = self.loop.call_later(item.delay_ns / 1e9, call)
                 case "event":
-                    self.loop.queue.at(self.loop.now_ns + item.delay_ns, call)
+                    self.loop.queue.at(self.loop.queue.now_ns + item.delay_ns, call)
                 case _:
                     handle = self.loop.call_soon(call)
             if item.cancelled and handle is not None:

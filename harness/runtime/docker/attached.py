@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import struct
-from collections import deque
+from collections import defaultdict
 from contextlib import suppress
 
 from harness.runtime.docker.engine import ContainerSpec
@@ -33,21 +33,13 @@ STDOUT, STDERR = 1, 2
 _HEADER = struct.Struct(">BxxxI")
 """The header before each chunk of output: the stream's number and the chunk's length (Docker Engine
 API, "Attach to a container", stream format)."""
-_CHUNK = 1 << 16
 END_S = 5.0
 """How long an agent may take to undo its changes and end."""
 
 _LAST_LINES = 5
 
 
-def agent_container(
-    name: str,
-    image: str,
-    labels: dict[str, str],
-    homes: str | None = None,
-    *,
-    disks: bool = False,
-) -> ContainerSpec:
+def agent_container(name: str, image: str, labels: dict[str, str], *, disks: bool) -> ContainerSpec:
     """The settings of the agent's container.
 
     Each capability has a purpose:
@@ -71,12 +63,10 @@ def agent_container(
         image=image,
         command=tuple(agent_command(PYTHON, CODE)),
         labels=labels,
-        mounts=((homes, HOMES),) if homes else (),
         capabilities=(*_CAPABILITIES, *_DISK_CAPABILITIES) if disks else _CAPABILITIES,
         devices=_DISK_DEVICES if disks else (),
         security=_SECURITY,
         host_namespaces=True,
-        stdin=True,
     )
 
 
@@ -87,11 +77,8 @@ class AttachedTransport:
         attached.setblocking(False)
         self._socket = attached
         self._sending = asyncio.Lock()
-        self._unread = b""
-        self._lines: deque[bytes] = deque()
-        self._partial_line = b""
-        self._partial_error = b""
-        self._errors: deque[str] = deque(maxlen=_LAST_LINES)
+        self._output: defaultdict[int, bytes] = defaultdict(bytes)
+        """The number of a stream → what has arrived and was not returned yet."""
         self._reading = False
         self._ended = asyncio.Event()
 
@@ -102,20 +89,15 @@ class AttachedTransport:
 
     async def receive(self) -> bytes:
         self._reading = True
-        while not self._lines:
-            header = await self._read_exactly(_HEADER.size)
-            stream, length = _HEADER.unpack(header) if header else (0, 0)
-            payload = await self._read_exactly(length)
-            if not header or len(payload) < length:
-                self._ended.set()
-                return b""
-            if stream == STDOUT:
-                *lines, self._partial_line = (self._partial_line + payload).split(b"\n")
-                self._lines += [line + b"\n" for line in lines]
-            elif stream == STDERR:
-                *lines, self._partial_error = (self._partial_error + payload).split(b"\n")
-                self._errors += [line.decode(errors="replace").strip() for line in lines]
-        return self._lines.popleft()
+        try:
+            while b"\n" not in self._output[STDOUT]:
+                stream, length = _HEADER.unpack(await self._read_exactly(_HEADER.size))
+                self._output[stream] += await self._read_exactly(length)
+        except (OSError, EOFError):
+            self._ended.set()
+            return b""
+        line, end, self._output[STDOUT] = self._output[STDOUT].partition(b"\n")
+        return line + end
 
     async def close(self) -> None:
         """Ends the agent's standard input. If the agent does not end in time, closes the
@@ -129,7 +111,8 @@ class AttachedTransport:
         self._socket.close()
 
     def last_lines(self) -> str:
-        return "; ".join(self._errors)
+        *lines, _ = self._output[STDERR].decode(errors="replace").split("\n")
+        return "; ".join(it.strip() for it in lines[-_LAST_LINES:])
 
     async def _await_end(self) -> None:
         with suppress(TimeoutError):
@@ -141,15 +124,10 @@ class AttachedTransport:
             self._socket.shutdown(how)
 
     async def _read_exactly(self, size: int) -> bytes:
-        """The next ``size`` bytes; empty if the stream ends before."""
-        loop = asyncio.get_running_loop()
-        while len(self._unread) < size:
-            try:
-                chunk = await loop.sock_recv(self._socket, _CHUNK)
-            except OSError:
-                chunk = b""
-            if not chunk:
-                return b""
-            self._unread += chunk
-        data, self._unread = self._unread[:size], self._unread[size:]
+        """The next ``size`` bytes. Raises EOFError if the stream ends before."""
+        loop, data = asyncio.get_running_loop(), b""
+        while len(data) < size:
+            if not (chunk := await loop.sock_recv(self._socket, size - len(data))):
+                raise EOFError
+            data += chunk
         return data

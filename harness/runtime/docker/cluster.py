@@ -18,13 +18,15 @@ from harness.runtime.docker.attached import HOMES
 from harness.runtime.docker.calls import together
 from harness.runtime.docker.engine import ContainerSpec, EngineFailure
 from harness.runtime.docker.hostbase import PYTHON, interpreter
-from harness.runtime.docker.provisioner import LOOPBACK, Provisioner
+from harness.runtime.docker.provisioner import Provisioner
 from harness.runtime.netns import groups
+from harness.runtime.port_forwarder import LOOPBACK
 from harness.runtime.transport import HARNESS
 
 HOME = "/node"
 """The path of a node's home inside the node's container."""
 
+_PROXY = (PYTHON, "-I", "-S", f"{images.CODE}/harness/agent/network/tcp_proxy.py")
 _PORT_S = 10.0
 _SUBNET_IN_USE = 403
 
@@ -55,9 +57,7 @@ class DockerCluster(AgentCluster):
             raise EnvironmentFailure(f"{node} is in a virtual machine and has no address here")
         return self.addresses[node], port
 
-    async def dial(
-        self, node: str, port: int, timeout_s: float
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    async def dial(self, node: str, port: int, timeout_s: float) -> tcp_proxy.Streams:
         async with asyncio.timeout(timeout_s):
             if node in self.published:
                 return await tcp_proxy.dial(LOOPBACK, self.published[node], port)
@@ -97,8 +97,8 @@ class NodeProvisioner(Provisioner):
         request = self.request
         for node in request.nodes:
             (request.folder / node / disks.DATA).mkdir(parents=True, exist_ok=True)
-        homes = str(request.folder.resolve())
-        await together(self.start_agent(homes, disks=request.disks), self._start_nodes())
+        homes = [(str(request.folder.resolve()), HOMES)]
+        await together(self.start_agent(mounts=homes, disks=request.disks), self._start_nodes())
         agent = self.agent
         assert agent is not None
         for node in request.nodes:
@@ -165,25 +165,16 @@ class NodeProvisioner(Provisioner):
         spec = ContainerSpec(
             name=self.name(node),
             image=self.image,
-            command=(
-                PYTHON,
-                "-I",
-                "-S",
-                f"{images.CODE}/harness/agent/network/tcp_proxy.py",
-                address,
-            )
-            if self.publish
-            else ("cat",),
+            command=(*_PROXY, address) if self.publish else ("cat",),
             labels=self.labels("node", node),
             hostname=node,
             user=self.user,
             mounts=((str((self.request.folder / node).resolve()), HOME),),
-            folders=self.folders,
+            readable=tuple((it, it) for it in self.folders),
             network=self.name("net"),
             address=address,
             publish=(tcp_proxy.PORT,) if self.publish else (),
             security=("no-new-privileges", "label=disable"),
-            stdin=True,
         )
         container = await self.calls(self.engine.create, spec)
         self.containers[node] = container

@@ -197,11 +197,7 @@ def for_run(
 
 
 async def start(
-    path: Path,
-    project: str,
-    original: str,
-    say: Callable[[str], None] | None,
-    *services: str,
+    path: Path, project: str, original: str, say: Callable[[str], None], *services: str
 ) -> None:
     """Builds images and starts services.
 
@@ -218,7 +214,7 @@ async def start(
     folder = str(Path(original).parent)
     base = [*command(), "--project-directory", folder, "-p", project, "-f", str(path)]
     build_error = await _run_async([*base, "build"]) if not services else None
-    if build_error is not None and say is not None:
+    if build_error is not None:
         say(f"{NOT_BUILT} ({build_error})")
     # Many containers ignore SIGTERM, so they are killed soon.
     options = ["--no-deps", "-t", "2"] if services else []

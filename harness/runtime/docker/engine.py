@@ -50,7 +50,7 @@ class NotFound(EngineFailure):
 @dataclass(frozen=True, slots=True)
 class ContainerSpec:
     """The settings of a new container. ``mounts`` are (path on the engine's host, path in the
-    container)."""
+    container). Its standard input closes with the first connection that was attached to it."""
 
     name: str
     image: str
@@ -61,8 +61,6 @@ class ContainerSpec:
     mounts: tuple[tuple[str, str], ...] = ()
     network: str | None = None
     address: str | None = None
-    folders: tuple[str, ...] = ()
-    """Folders of the engine's host that the container can read under the same paths."""
     readable: tuple[tuple[str, str], ...] = ()
     """Like ``mounts``, but the container can only read them."""
     publish: tuple[int, ...] = ()
@@ -70,11 +68,6 @@ class ContainerSpec:
     security: tuple[str, ...] = ()
     host_namespaces: bool = False
     """Does the container use the host's namespaces for the network, processes and cgroups?"""
-    stdin: bool = False
-    """Does the container have a standard input?
-
-    It closes when the first connection that was attached to it closes.
-    """
     devices: tuple[str, ...] = ()
     """Devices that the container may create and use, as device cgroup rules (``c 10:229 rwm``)."""
 
@@ -476,7 +469,6 @@ class Engine:
                 auto_remove=True,
                 mounts=[
                     *(Mount(inside, outside, "bind") for outside, inside in spec.mounts),
-                    *(Mount(it, it, "bind", read_only=True) for it in spec.folders),
                     *(Mount(to, it, "bind", read_only=True) for it, to in spec.readable),
                 ],
                 cap_drop=["ALL"],
@@ -501,8 +493,7 @@ class Engine:
                 host_config=host,
                 networking_config=network,
                 ports=list(spec.publish) or None,
-                stdin_open=spec.stdin,
-                detach=not spec.stdin,
+                stdin_open=True,
             )
         return str(answer["Id"])
 
@@ -580,8 +571,6 @@ def _errors_named(action: str) -> Iterator[None]:
 
     try:
         yield
-    except EngineFailure:
-        raise
     except APIError as error:
         reason = (error.explanation or str(error)).strip().replace("\n", " ")
         kind = NotFound if error.status_code == 404 else EngineFailure

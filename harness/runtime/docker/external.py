@@ -16,24 +16,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeAlias
 
-from harness.core.cluster import (
-    ClockControl,
-    NetworkControl,
-    Place,
-    ProcessState,
-    ResourceControl,
-    ServerSpec,
-)
+from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.protocols import Containers
 from harness.runtime.client_network import ClientNetwork
-from harness.runtime.controls import Resources, UnchangeableClocks, prepare_network
+from harness.runtime.controls import BaseCluster, Resources, prepare_network
 from harness.runtime.docker import clients
 from harness.runtime.docker.calls import Calls, together
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
 from harness.runtime.docker.owner import RESUME
-from harness.runtime.docker.provisioner import LOOPBACK, Provisioner
+from harness.runtime.docker.provisioner import Provisioner
 from harness.runtime.netns import groups
+from harness.runtime.port_forwarder import LOOPBACK
 from harness.runtime.transport import Agent
 
 Recreate: TypeAlias = Callable[[str, bool], Awaitable[tuple[str, str]]]
@@ -217,21 +211,18 @@ class ExternalProcesses:
 
 
 @dataclass(slots=True)
-class ExternalCluster:
+class ExternalCluster(BaseCluster):
     """A cluster whose nodes are external containers.
 
     Implements :class:`~harness.core.cluster.Cluster`.
     """
 
-    nodes: tuple[str, ...]
     network: NetworkControl
     processes: ExternalProcesses
     resources: ResourceControl
-    folder: Path
     publish: bool
     """Must clients use published ports, because this host cannot reach the containers'
     addresses?"""
-    clocks: ClockControl = field(default_factory=UnchangeableClocks)
     runtime: str = "docker"
     client_network: ClientNetwork | None = None
 
@@ -242,12 +233,6 @@ class ExternalCluster:
 
     def _address(self, node: str) -> str:
         return self.processes.registered[node].networks[self.processes.shared[0]][0]
-
-    def place(self, node: str) -> Place:
-        return Place(node, self.addresses, "", "", "")
-
-    def home(self, node: str) -> Path:
-        return self.folder / node
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         if not self.publish:
@@ -260,12 +245,6 @@ class ExternalCluster:
         if port not in published:
             raise UsageError(f"port {port} of {node} is not published: add it to the node's ports")
         return LOOPBACK, published[port]
-
-    async def dial(
-        self, node: str, port: int, timeout_s: float
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        async with asyncio.timeout(timeout_s):
-            return await asyncio.open_connection(*self.address(node, port))
 
 
 @dataclass(slots=True)
@@ -306,11 +285,10 @@ class ExternalProvisioner(Provisioner):
             self.agent, request, senders, self.say, observers, lease=not self.external.compose
         )
         return ExternalCluster(
-            nodes=request.nodes,
+            request=request,
             network=network,
             processes=processes,
             resources=Resources(self.agent, groups.owner_name()),
-            folder=request.folder,
             publish=self.publish,
             client_network=await self._enter_clients(processes),
         )

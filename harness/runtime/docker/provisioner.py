@@ -22,8 +22,6 @@ from harness.runtime.docker.engine import ContainerSpec, ContainerStatus, Engine
 from harness.runtime.docker.owner import Owner, labels
 from harness.runtime.transport import Agent
 
-LOOPBACK = "127.0.0.1"
-
 
 @dataclass(slots=True)
 class Provisioner:
@@ -71,16 +69,14 @@ class Provisioner:
 
     async def start_agent(
         self,
-        homes: str | None = None,
         *,
         disks: bool = False,
         mounts: Sequence[tuple[str, str]] = (),
         readable: Sequence[tuple[str, str]] = (),
     ) -> Agent:
-        """Starts the agent in a container that sees the nodes' ``homes``, and further mounts."""
-        labels = self.labels("agent")
-        spec = agent_container(self.name("agent"), self.image, labels, homes=homes, disks=disks)
-        spec = replace(spec, mounts=(*spec.mounts, *mounts), readable=tuple(readable))
+        """Starts the agent in a container that has these mounts."""
+        spec = agent_container(self.name("agent"), self.image, self.labels("agent"), disks=disks)
+        spec = replace(spec, mounts=tuple(mounts), readable=tuple(readable))
         container = await self.calls(self.engine.create, spec)
         self.agent = Agent(AttachedTransport(await self.attach(container)))
         await self.calls(self.engine.start, container)
@@ -102,7 +98,6 @@ class Provisioner:
             command=("cat",),
             labels=self.labels("clients"),
             network=networks[0],
-            stdin=True,
         )
         try:
             container = await self.calls(self.engine.create, spec)
@@ -118,11 +113,8 @@ class Provisioner:
     def client_addresses(self, gateways: Sequence[str]) -> str:
         """All addresses from which clients connect, separated by commas."""
         status = self.clients
-        own = (
-            [it for name in status.networks for it, _ in status.addresses_in(name)]
-            if status
-            else []
-        )
+        pairs = [*status.networks.values(), *status.ipv6.values()] if status else []
+        own = [address for address, _ in pairs]
         return ",".join(dict.fromkeys(filter(None, [*gateways, *own])))
 
     async def enter_clients(self, names: Mapping[str, Sequence[str]]) -> ClientNetwork | None:

@@ -16,7 +16,7 @@ from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure, unknown
 from harness.core.programs import Program
 from harness.core.protocols import Containers, ExternalContainers
-from harness.runtime.controls import why_unavailable
+from harness.runtime.controls import TOOLS, why_unavailable
 from harness.runtime.docker import compose, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import NodeProvisioner, node_user
@@ -40,7 +40,6 @@ _ROUNDS = 4
 
 Without a limit, the search would never end if an object cannot be removed.
 """
-_TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit")
 
 
 class DockerRuntime:
@@ -71,9 +70,9 @@ class DockerRuntime:
         nodes' image. Before the first run this image does not exist, so a missing tool is only
         reported when the cluster is created.
         """
-        unasked = dict.fromkeys(_TOOLS)
+        unasked = dict.fromkeys(TOOLS)
         reason = why_unavailable(capability, unasked)
-        if reason is not None or why_unavailable(capability, dict.fromkeys(_TOOLS, "x")) is None:
+        if reason is not None or why_unavailable(capability, dict.fromkeys(TOOLS, "x")) is None:
             return reason
         if self._abilities is None:
             with closing(Engine.connect()) as engine:

@@ -14,7 +14,7 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.tasks import shielded
 from harness.runtime.docker.owner import OWNER, ROLE, RUN, Owner, is_dead
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure, Object
-from harness.runtime.kubernetes.members import Member, StatefulSet
+from harness.runtime.kubernetes.members import Member, StatefulSet, last_words
 from harness.runtime.remote.agents import on_all
 from harness.runtime.remote.site import FIRST_LINE, Site
 
@@ -236,14 +236,15 @@ class AgentPods:
         ended = state.get("terminated") or member.status.get("lastState", {}).get("terminated")
         if waiting.get("reason") in _PULL_FAILED:
             raise EnvironmentFailure(
-                f"{member.host} cannot pull {self.image}: {_words(waiting)}. Check --agent-image."
+                f"{member.host} cannot pull {self.image}: {last_words(waiting)}. "
+                "Check --agent-image."
             )
-        if ended and "python3" in _words(ended):
+        if ended and "python3" in last_words(ended):
             raise EnvironmentFailure(f"{self.image} has no python3, but {NO_IMAGE}.")
         refused = pod["status"] if pod["status"].get("phase") == "Failed" else None
         if problem := ended or refused or ("Error" in waiting.get("reason", "") and waiting):
             raise EnvironmentFailure(
-                f"The agent's Pod on {member.host} does not start: {_words(problem)}."
+                f"The agent's Pod on {member.host} does not start: {last_words(problem)}."
             )
         return member.runs
 
@@ -277,9 +278,3 @@ def _seems_active(pod: Object) -> bool:
     age = datetime.now(UTC) - datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
     is_new = pod["status"]["phase"] == "Pending" and age.total_seconds() < START_S
     return is_new or (member.runs and not member.restarts)
-
-
-def _words(state: Object) -> str:
-    """The last line of the message in the state of a Pod or a container."""
-    lines = (state.get("message") or "").strip().splitlines()
-    return str(lines[-1] if lines else state.get("reason", "")).rstrip(".")

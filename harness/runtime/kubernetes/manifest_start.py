@@ -11,7 +11,7 @@ from harness.runtime.kubernetes.kubectl import Object
 from harness.runtime.kubernetes.manifest_file import Manifest
 from harness.runtime.kubernetes.manifest_rewrite import COPIER, LINKS, Changes, service_of
 from harness.runtime.kubernetes.manifest_runs import Run
-from harness.runtime.kubernetes.members import Member
+from harness.runtime.kubernetes.members import Member, last_words
 
 _POLL_S = 0.3
 _HOPELESS = (
@@ -87,7 +87,7 @@ def has_started(pod: Object, manifest: Manifest, changes: Changes) -> bool:
         if state.get("waiting", {}).get("reason") in _HOPELESS:
             raise EnvironmentFailure(
                 f"The container {container['name']} of {name} cannot start: "
-                f"{_words(state['waiting'])}. Correct {manifest.path} or --agent-image."
+                f"{last_words(state['waiting'])}. Correct {manifest.path} or --agent-image."
             )
         ended = state.get("terminated") or container.get("lastState", {}).get("terminated")
         if own and ended and ended["exitCode"]:
@@ -100,7 +100,7 @@ def has_started(pod: Object, manifest: Manifest, changes: Changes) -> bool:
 def _why_ended(
     pod: str, container: Object, ended: Object, manifest: Manifest, changes: Changes
 ) -> str:
-    words = _words(ended)
+    words = last_words(ended)
     if "python3" not in words or "not found" not in words:
         return f"The container {container['name']} of {pod} ended before the run began: {words}."
     if changes.image:
@@ -111,17 +111,11 @@ def _why_ended(
     )
 
 
-def _words(state: Object) -> str:
-    """The last line of the message in a container's state or in an event."""
-    lines = (state.get("message") or "").strip().splitlines()
-    return str(lines[-1] if lines else state.get("reason", "")).rstrip(".")
-
-
 def _last_warning(run: Run, names: Sequence[str]) -> str:
     """The newest warning about objects of the run with these names, as the end of a sentence."""
     objects = run.kubectl.items("pod,statefulset.apps", run.selector)
     uids = {it["metadata"]["uid"] for it in objects if it["metadata"]["name"] in names}
     options = "--field-selector=type=Warning", "--sort-by=.metadata.creationTimestamp"
     events = run.kubectl.json("get", "event", *options)["items"]
-    warnings = [_words(it) for it in events if it["involvedObject"].get("uid") in uids]
+    warnings = [last_words(it) for it in events if it["involvedObject"].get("uid") in uids]
     return f": {warnings[-1]}" if warnings else ""

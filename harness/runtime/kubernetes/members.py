@@ -214,6 +214,12 @@ class LabelledPods(StatefulSet):
         return "it may not return without a StatefulSet"
 
 
+def last_words(state: Object) -> str:
+    """The last line of the message in an event, or in the state of a Pod or a container."""
+    lines = (state.get("message") or "").strip().splitlines()
+    return str(lines[-1] if lines else state.get("reason", "")).rstrip(".")
+
+
 def _container(template: Object, chosen: Sequence[str]) -> str:
     names: list[str] = [it["name"] for it in template["spec"]["containers"]]
     if len(chosen) > 1:

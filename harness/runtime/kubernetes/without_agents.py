@@ -6,12 +6,11 @@ import asyncio
 import math
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from pathlib import Path
+from dataclasses import dataclass
 
-from harness.core.cluster import ClockControl, NetworkControl, Place, Provision
+from harness.core.cluster import NetworkControl, Provision
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.controls import Network, UnchangeableClocks
+from harness.runtime.controls import BaseCluster, Network
 from harness.runtime.kubernetes.logs import PodLogs
 from harness.runtime.kubernetes.members import Member, StatefulSet
 from harness.runtime.kubernetes.servers import Servers
@@ -73,17 +72,11 @@ class DeletedServers(Servers):
 
 
 @dataclass(slots=True)
-class PlainCluster:
+class PlainCluster(BaseCluster):
     """Implements :class:`~harness.core.cluster.Cluster`. Clients connect to the Pods directly."""
 
-    request: Provision
     processes: DeletedServers
-    clocks: ClockControl = field(default_factory=UnchangeableClocks)
     runtime: str = "kubernetes"
-
-    @property
-    def nodes(self) -> tuple[str, ...]:
-        return self.request.nodes
 
     @property
     def addresses(self) -> Mapping[str, str]:
@@ -93,18 +86,3 @@ class PlainCluster:
     def network(self) -> NetworkControl:
         """Refuses every request."""
         return Network(Agents([]), self.nodes)
-
-    def place(self, node: str) -> Place:
-        return Place(node, self.addresses, "", "", "")
-
-    def home(self, node: str) -> Path:
-        return self.request.folder / node
-
-    def address(self, node: str, port: int) -> tuple[str, int]:
-        return self.addresses[node], port
-
-    async def dial(
-        self, node: str, port: int, timeout_s: float
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        async with asyncio.timeout(timeout_s):
-            return await asyncio.open_connection(*self.address(node, port))

@@ -15,7 +15,7 @@ The protocol: https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from harness.core.cluster import Cluster, Provision
@@ -63,15 +63,8 @@ class MaelstromRuntime(SelfContained):
         router = Router(request.nodes, request.seed)
         greetings = target.greetings(request.nodes)
         dispatcher = Dispatcher(members, router, services(request.seed), greetings, target.look())
-        guard = await Guard.start()
-        processes = Processes(members, dispatcher, guard)
+        processes = Processes(members, dispatcher, await Guard.start())
         try:
-            yield MaelstromCluster(members, router, processes, dispatcher)
+            yield MaelstromCluster(request, router, processes, dispatcher)
         finally:
-            await shielded(_end(processes, request.nodes, guard))
-
-
-async def _end(processes: Processes, nodes: Sequence[str], guard: Guard) -> None:
-    for node in nodes:
-        await processes.kill(node)
-    await guard.close()
+            await shielded(processes.close())

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.errors import EnvironmentFailure
-from harness.runtime.controls import UnchangeableClocks
+from harness.runtime.controls import BaseCluster
 from harness.runtime.maelstrom.programs import Guard, Program
 from harness.runtime.maelstrom.router import Router
 from harness.runtime.maelstrom.services import Body, Service
@@ -253,6 +253,12 @@ class Processes:
         done, _ = await asyncio.wait([member.task], timeout=timeout_s)
         return bool(done)
 
+    async def close(self) -> None:
+        """Kills all programs, and ends the guard."""
+        for node in self._members:
+            await self.kill(node)
+        await self._guard.close()
+
     async def pause(self, node: str) -> None:
         self._set_paused(node, paused=True)
 
@@ -274,36 +280,24 @@ class Processes:
 
 
 @dataclass(slots=True)
-class MaelstromCluster:
+class MaelstromCluster(BaseCluster):
     """A cluster whose nodes are programs that speak Maelstrom's protocol.
 
     Implements :class:`~harness.core.cluster.Cluster` and
     :class:`~harness.core.simulation.Exchanges`.
     """
 
-    members: Mapping[str, Member]
     network: Router
     processes: Processes
     dispatcher: Dispatcher
-    clocks: UnchangeableClocks = field(default_factory=UnchangeableClocks)
     runtime: str = "maelstrom"
-    nodes: tuple[str, ...] = field(init=False)
-    addresses: Mapping[str, str] = field(init=False)
-
-    def __post_init__(self) -> None:
-        self.nodes = tuple(self.members)
-        self.addresses = {node: node for node in self.nodes}
 
     def place(self, node: str) -> Place:
         """The paths and addresses that the node's server uses.
 
         The paths are those of this host, because the server sees the same files as the harness.
         """
-        return Place(node, self.addresses, "python3", "", str(self.home(node)))
-
-    def home(self, node: str) -> Path:
-        """The node's folder on this host."""
-        return self.members[node].home
+        return Place(node, self.addresses, "python3", "", str(self.home(node).resolve()))
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         """Always raises EnvironmentFailure, because the nodes have no ports."""
@@ -333,7 +327,7 @@ class MaelstromCluster:
             async with asyncio.timeout(timeout_s):
                 return 200, await self.dispatcher.request(method, node, json.loads(body))
         except TimeoutError:
-            member = self.members[node]
+            member = self.dispatcher.members[node]
             if member.initialized:
                 raise
             raise TimeoutError(f"{node} has not answered {member.last_request}") from None

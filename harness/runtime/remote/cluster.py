@@ -2,21 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Coroutine, Iterable, Mapping
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
-from harness.core.cluster import (
-    ClockControl,
-    Place,
-    ProcessControl,
-    ProcessState,
-    Provision,
-    ResourceControl,
-)
-from harness.runtime.controls import Network, Processes
+from harness.agent.network.tcp_proxy import Streams
+from harness.core.cluster import Place, ProcessControl, ProcessState, ResourceControl
+from harness.runtime.controls import BaseCluster, Network, Processes
 from harness.runtime.remote.agents import Agents
 from harness.runtime.remote.clocks import ClockReader
 from harness.runtime.remote.logs import Logs
@@ -38,23 +30,17 @@ class RemoteProcesses(Processes):
 
 
 @dataclass(slots=True)
-class RemoteCluster:
+class RemoteCluster(BaseCluster):
     """Implements :class:`~harness.core.cluster.Cluster`. Clients stay in this host's network."""
 
     runtime: str
     agents: Agents
-    request: Provision
     network: Network
     processes: ProcessControl
     resources: ResourceControl
-    clocks: ClockControl
     logs: Logs
     clock_reader: ClockReader
     tunnel: Tunnel
-
-    @property
-    def nodes(self) -> tuple[str, ...]:
-        return self.request.nodes
 
     @property
     def addresses(self) -> Mapping[str, str]:
@@ -74,9 +60,6 @@ class RemoteCluster:
         """Implements :class:`~harness.core.machine_clocks.HasWallOffsets`."""
         return self.clock_reader.wall_offset_ns(node)
 
-    def home(self, node: str) -> Path:
-        return self.request.folder / node
-
     @property
     def hidden(self) -> frozenset[str]:
         """The nodes that this host does not reach at their :attr:`addresses`."""
@@ -88,10 +71,7 @@ class RemoteCluster:
         reached_at = self.agents.of_server[node].site.reached_at
         return reached_at.get(node) or self.addresses[node], port
 
-    async def dial(
-        self, node: str, port: int, timeout_s: float
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    async def dial(self, node: str, port: int, timeout_s: float) -> Streams:
         if self.tunnel.carries(node, port):
             return await self.tunnel.dial(node, port, timeout_s)
-        async with asyncio.timeout(timeout_s):
-            return await asyncio.open_connection(*self.address(node, port))
+        return await BaseCluster.dial(self, node, port, timeout_s)

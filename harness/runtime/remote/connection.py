@@ -45,14 +45,19 @@ sys.exit(main(["guest"] + sys.argv[1:]))
 
 
 @functools.cache
-def _greeting() -> bytes:
-    """The line that :data:`~harness.runtime.remote.site.FIRST_LINE` runs, and the agent's code."""
-    packed = io.BytesIO()
+def zipped(package: str) -> bytes:
+    """A package of the harness as a zip file from which Python can import it."""
+    packed, top = io.BytesIO(), Path(HARNESS, "harness", package).resolve()
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED, strict_timestamps=False) as archive:
         archive.writestr("harness/__init__.py", "")
-        for path in sorted(Path(HARNESS, "harness/agent").rglob("*.py")):
-            archive.write(path, path.relative_to(HARNESS))
-    code = packed.getvalue()
+        for path in sorted(top.rglob("*.py")):
+            archive.write(path, f"harness/{package}/{path.relative_to(top)}")
+    return packed.getvalue()
+
+
+def _greeting() -> bytes:
+    """The line that :data:`~harness.runtime.remote.site.FIRST_LINE` runs, and the agent's code."""
+    code = zipped("agent")
     return f"size = {len(code)}; exec({_LOADER!r})\n".encode() + code
 
 

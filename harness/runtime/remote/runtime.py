@@ -8,16 +8,15 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from dataclasses import dataclass
 from itertools import chain, permutations
 from typing import Any, TypeAlias, TypeVar
 
 from harness.agent.guest import PROBE_PORT
 from harness.agent.tools import NotRunning
-from harness.core.cluster import Cluster, ProcessControl, Provision, ServerSpec
+from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
-from harness.runtime.controls import Clocks, Network, Resources, why_unavailable
+from harness.runtime.controls import SHAPING, TOOLS, Clocks, Network, Resources, why_unavailable
 from harness.runtime.remote.agents import Agents, on_all, started
 from harness.runtime.remote.clocks import ClockReader
 from harness.runtime.remote.cluster import RemoteCluster, RemoteProcesses
@@ -31,20 +30,10 @@ from harness.runtime.transport import RequestFailed
 T = TypeVar("T")
 Say: TypeAlias = Callable[[str], None]
 
-_SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late"))
-LINK_FAULTS = _SHAPING | {"partition", "reject"}
-_TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit")
+LINK_FAULTS = SHAPING | {"partition", "reject"}
 _NO_DISKS = "disk faults are not possible on other machines"
 _PROBE_S = 60.0
 _FIRST_PROBES_S = 6.0
-
-
-@dataclass(frozen=True, slots=True)
-class Survey:
-    """What the machines have: a line for each node, and the hellos and adoptions of the agents."""
-
-    lines: Sequence[str]
-    agents: Agents
 
 
 def run_now(work: Coroutine[Any, Any, T]) -> T:
@@ -62,12 +51,11 @@ class RemoteRuntime(ABC):
     :class:`~harness.core.remote.OnOtherMachines`."""
 
     name: str
-    uploads: Uploads
-    """Sends the files of servers. :meth:`provision` sets it before it calls :meth:`processes`."""
 
     def __init__(self) -> None:
         self.spec: RunSpec | None = None
-        self._survey: Survey | None = None
+        self._survey: Agents | None = None
+        """Agents that have ended. Their hellos and adoptions show what the machines have."""
 
     def use(self, spec: RunSpec) -> None:
         self.spec, self._survey = spec, None
@@ -85,26 +73,18 @@ class RemoteRuntime(ABC):
     def sites(self, say: Say) -> AbstractAsyncContextManager[Sequence[Site]]:
         """Provides the places of the agents while the block runs."""
 
-    def processes(self, agents: Agents, logs: Logs) -> ProcessControl:
-        """Creates the object that controls the servers."""
-
-        async def spawn(node: str, spec: ServerSpec) -> None:
-            spec = await self.uploads.prepare(node, spec)
-            await agents.request("launch", node=node, argv=spec.argv, env=dict(spec.env))
-
-        return RemoteProcesses(agents, spawn, logs=logs)
-
     def affected(self) -> Sequence[str]:
-        return self._surveyed().lines
+        found = ((node, self._surveyed().adopted[node]) for node in self.node_names())
+        return [f"{node} at {it['addresses'][0]}: {it['words']}" for node, it in found]
 
     def lacks(self, capability: str) -> str | None:
         """Why a capability does not work on one of the machines. Connects once to find out."""
         if capability in ("disk", "power", "io"):
             return _NO_DISKS
-        reason = why_unavailable(capability, dict.fromkeys(_TOOLS))
+        reason = why_unavailable(capability, dict.fromkeys(TOOLS))
         if reason or self.spec is None:
             return reason
-        agents = self._surveyed().agents
+        agents = self._surveyed()
         if capability in LINK_FAULTS and not agents.of_links:
             return "no agent controls the links"
         concerned = agents.of_links if capability in LINK_FAULTS else agents.of_server
@@ -120,11 +100,11 @@ class RemoteRuntime(ABC):
                 return f"{node}: {reason}" + (f" (sudo failed with “{refusal}”)" if refusal else "")
         return None
 
-    def _surveyed(self) -> Survey:
+    def _surveyed(self) -> Agents:
         async def probe(connection: Connection) -> None:
             connection.hello = await connection.request("hello", _PROBE_S, probe=True)
 
-        async def survey() -> Survey:
+        async def survey() -> Agents:
             async with self.sites(lambda _: None) as sites, started(sites) as agents:
                 try:
                     await agents.adopt_all()
@@ -134,10 +114,7 @@ class RemoteRuntime(ABC):
                     advice = "A lost run has left faults. Call `harness clean` with these options."
                     raise EnvironmentFailure(f"{error}. {advice}") from None
                 await on_all(map(probe, agents.connections))
-            found = ((node, agents.adopted[node]) for node in self.node_names())
-            return Survey(
-                [f"{n} at {it['addresses'][0]}: {it['words']}" for n, it in found], agents
-            )
+            return agents
 
         self._survey = self._survey or run_now(survey())
         return self._survey
@@ -158,7 +135,7 @@ class RemoteRuntime(ABC):
             wanted = LINK_FAULTS if request.capabilities is None else request.capabilities
             if agents.of_links and not LINK_FAULTS.isdisjoint(wanted):
                 await _prepare_links(agents, network, request)
-            self.uploads = Uploads(agents, request, self.spec.server if self.spec else "")
+            uploads = Uploads(agents, request, self.spec.server if self.spec else "")
             reader = ClockReader(agents, request.folder)
             async with (
                 reader.reading(request.say, logs.is_complete),
@@ -170,7 +147,7 @@ class RemoteRuntime(ABC):
                     agents=agents,
                     request=request,
                     network=network,
-                    processes=self.processes(agents, logs),
+                    processes=RemoteProcesses(agents, uploads.launch, logs=logs),
                     resources=Resources(agents, f"run{request.run_id}"),
                     clocks=Clocks(agents),
                     logs=logs,
@@ -216,7 +193,7 @@ async def _prepare_links(agents: Agents, network: Network, request: Provision) -
     answer = await agents.request("firewall", _PROBE_S, how=request.firewall, clients=clients)
     agents.have_firewalls = True
     request.say(f"firewall: {answer['why']}")
-    if not _SHAPING.isdisjoint(request.capabilities or ()):
+    if not SHAPING.isdisjoint(request.capabilities or ()):
         await agents.request("prepare_shaping", _PROBE_S)
     passed = await network.probe([*permutations(request.nodes, 2)], _FIRST_PROBES_S)
     for source, to in (link for link, is_open in passed.items() if not is_open):

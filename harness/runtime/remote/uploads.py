@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import base64
-import functools
 import io
 import os
 import shlex
 import sys
-import zipfile
 from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import BinaryIO
@@ -18,7 +16,7 @@ from harness.core.cluster import Provision, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.programs import programs_of
 from harness.runtime.remote.agents import Agents
-from harness.runtime.transport import HARNESS
+from harness.runtime.remote.connection import zipped
 
 MAX_BYTES = 256 << 20
 """The limit for all files of one command together."""
@@ -49,6 +47,11 @@ class Uploads:
         """The temporary folder and the name of each file that was sent."""
         self._has_reported = False
 
+    async def launch(self, node: str, spec: ServerSpec) -> None:
+        """Starts a server when its machine has the files."""
+        spec = await self.prepare(node, spec)
+        await self._agents.request("launch", node=node, argv=spec.argv, env=dict(spec.env))
+
     async def prepare(self, node: str, spec: ServerSpec) -> ServerSpec:
         """Sends the files that the node lacks. Returns the command for its machine.
 
@@ -72,7 +75,7 @@ class Uploads:
         paths[sys.executable] = hello["executable"]
         argv = [paths.get(it, it) for it in argv]
         if any(f"{folder}/{CODE}" in it for it in spec.env.values()):
-            await self._put(node, CODE, io.BytesIO(_code()), 0o644)
+            await self._put(node, CODE, io.BytesIO(zipped("target")), 0o644)
             version = tuple(map(int, hello["python"].split(".")[:2]))
             if argv[0] == hello["executable"] and version < (3, 11):
                 argv = ["sh", "-c", _NEWER_PYTHON, hello["python"], *argv[1:]]
@@ -124,14 +127,3 @@ def local_files(
         )
     top = os.path.commonpath([it.parent for it in paths.values()])
     return {word: str(path.relative_to(top)) for word, path in paths.items()}
-
-
-@functools.cache
-def _code() -> bytes:
-    """The reference server and the nodes of other built-in targets, as a zip file."""
-    packed, target = io.BytesIO(), Path(HARNESS, "harness/target").resolve()
-    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED, strict_timestamps=False) as archive:
-        archive.writestr("harness/__init__.py", "")
-        for path in sorted(target.rglob("*.py")):
-            archive.write(path, f"harness/target/{path.relative_to(target)}")
-    return packed.getvalue()

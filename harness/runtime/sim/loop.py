@@ -36,11 +36,6 @@ class SimLoop(asyncio.BaseEventLoop):
 
     # -- clocks ---------------------------------------------------------------------------------
 
-    @property
-    def now_ns(self) -> int:
-        """The simulated time."""
-        return self.queue.now_ns
-
     def monotonic_ns(self) -> int:
         """The simulated time."""
         return self.queue.now_ns
@@ -63,7 +58,8 @@ class SimLoop(asyncio.BaseEventLoop):
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
         """Schedules a callback. Rounds to a nanosecond. A time that has passed means now."""
-        return self._timer(round(when * 1e9), callback, args, context)
+        delay_ns = round(when * 1e9) - self.queue.now_ns
+        return self.call_later(delay_ns / 1e9, callback, *args, context=context)
 
     def call_later(  # type: ignore[override]
         self,
@@ -74,15 +70,6 @@ class SimLoop(asyncio.BaseEventLoop):
     ) -> asyncio.TimerHandle:
         """Schedules a callback. Rounds to a nanosecond. A negative delay means now."""
         due_ns = self.queue.now_ns + max(0, round(delay * 1e9))
-        return self._timer(due_ns, callback, args, context)
-
-    def _timer(
-        self,
-        due_ns: int,
-        callback: Callable[..., object],
-        args: tuple[Any, ...],
-        context: Context | None,
-    ) -> asyncio.TimerHandle:
         handle = asyncio.TimerHandle(due_ns / 1e9, callback, args, self, context)
         handle._scheduled = True  # type: ignore[attr-defined]
         self.queue.add_timer(due_ns, handle)

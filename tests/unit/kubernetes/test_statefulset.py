@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import socket
+from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runtime.kubernetes import KubernetesRuntime
@@ -13,6 +18,7 @@ from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure
 from harness.runtime.kubernetes.members import Member, StatefulSet
 from harness.runtime.kubernetes.servers import back_off_s
 from harness.runtime.kubernetes.statefulset import statefulset_in
+from harness.runtime.kubernetes.without_agents import PlainCluster
 
 
 def test_an_error_of_kubectl_is_one_line_with_the_words_of_the_server() -> None:
@@ -81,3 +87,19 @@ def test_when_a_pod_may_be_deleted(change: dict[str, Any], words: str) -> None:
     }
     target = StatefulSet(Kubectl((change.get("kubectl", "true"),)), manifest, "db")
     assert words in str(target.why_keep(member({}, **change)))
+
+
+def test_without_agents_clients_connect_to_the_latest_address(tmp_path: Path) -> None:
+    servers = Mock(addresses={})
+    cluster = PlainCluster(Provision("x", ("db-0",), tmp_path), servers)
+    servers.addresses = {"db-0": "127.0.0.1"}
+    assert (cluster.nodes, cluster.home("db-0")) == (("db-0",), tmp_path / "db-0")
+    assert cluster.place("db-0").addresses == servers.addresses
+
+    async def peer(port: int) -> object:
+        _, writer = await cluster.dial("db-0", port, 30)
+        writer.close()
+        return writer.get_extra_info("peername")
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        assert asyncio.run(peer(server.getsockname()[1])) == server.getsockname()
