@@ -22,9 +22,11 @@ from harness.core.protocols import Client, Workload
 from harness.core.steps import changed_keys, read_of
 from harness.core.tasks import task_group
 from harness.core.values import Value
-from harness.engine.client_source import ClientSource
 from harness.engine.journal import Journal
 from harness.engine.routes import Route
+
+MakeClient = Callable[[Cluster, str, int], Client]
+"""Makes the client with which a process calls a node, like :meth:`Target.client`."""
 
 FAILURE_PAUSE_S = 0.05
 """How long a thread waits after a definite failure. A dead node refuses calls at once, and would
@@ -200,7 +202,7 @@ class Worker:
     thread: int
     node: str
     cluster: Cluster
-    target: ClientSource
+    make_client: MakeClient
     workload: Workload
     journal: Journal
     pace: Pacing
@@ -334,7 +336,7 @@ class Worker:
 
     async def _send(self, session: _Session, node: str, call: Call) -> Completion:
         if session.client is None:
-            session.client = self.target.client(self.cluster, node, session.process)
+            session.client = self.make_client(self.cluster, node, session.process)
         client = session.client
         done = await perform(self.journal, client, session.process, node, call, self.timeout_s)
         self.workload.ended(call, done)
@@ -350,7 +352,7 @@ class Worker:
 
     async def _in_a_row(self, process: int, node: str, first: Call, calls: int) -> None:
         """Makes calls in a row with one new client, until one of them does not succeed."""
-        client = self.target.client(self.cluster, node, process)
+        client = self.make_client(self.cluster, node, process)
         call: Call | None = first
         try:
             while call is not None:

@@ -244,7 +244,7 @@ async def conduct(
                 await _final_reads(run, cluster, journal)
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
                     again = ServesAgain(
-                        run, injector, run.workload, plan.spec, starvation, since_ns
+                        run.client, injector, run.workload, plan.spec, starvation, since_ns
                     )
                     recording.liveness = await again.result(recording.liveness, expected)
             if processes is not None:
@@ -283,7 +283,7 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
         lag_s=plan.spec.recovery_timeout_s if lags else 0.0,
         agree_s=plan.spec.recovery_timeout_s if plan.spec.promise == EVENTUAL else AGREE_S,
         reuse=style.reads_everywhere,
-        source=run,
+        make_client=run.client,
     ).run()
 
 
@@ -385,7 +385,7 @@ async def _load(
                 thread=thread,
                 node=node,
                 cluster=cluster,
-                target=run,
+                make_client=run.client,
                 workload=workload,
                 journal=journal,
                 pace=pace,

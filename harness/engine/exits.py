@@ -53,11 +53,8 @@ class Exit:
         did = "crashed" if self.kind == CRASH else "exited"
         said = f"with “{self.message}”" if self.message else "without a message"
         if self.reason:  # The last line of a server that was killed explains nothing.
-            said = (
-                f"{said} ({self.reason})"
-                if self.kind == CRASH and self.message
-                else f"({self.reason})"
-            )
+            is_telling = self.kind == CRASH and self.message
+            said = f"{said} ({self.reason})" if is_telling else f"({self.reason})"
         return f"{self.node} {did} {show_ms(self.at_ns)} into the run {said}"
 
 

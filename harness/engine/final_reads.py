@@ -19,8 +19,7 @@ from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.replicas import final_differences
 from harness.core.steps import only_reads
 from harness.core.units import SECOND
-from harness.engine.client_source import ClientSource
-from harness.engine.clients import perform
+from harness.engine.clients import MakeClient, perform
 from harness.engine.journal import Journal
 from harness.engine.outdated_reads import outdated_reads
 
@@ -56,7 +55,7 @@ class FinalReads:
         lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
         agree_s: for how much of this time reads are also repeated if the nodes differ.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
-        source: makes the clients, if the target does not.
+        make_client: makes the clients, if the target does not.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
         until_ns: when :data:`PATIENCE_NS` is over. Each answered call moves this time back by the
@@ -74,7 +73,7 @@ class FinalReads:
     lag_s: float = 0.0
     agree_s: float = 0.0
     reuse: bool = False
-    source: ClientSource | None = None
+    make_client: MakeClient | None = None
     silent: set[str] = field(default_factory=set)
     last: str | None = None
     until_ns: int = 0
@@ -179,7 +178,8 @@ class FinalReads:
         """Makes a call at a node. Returns whether the node answered."""
         began_ns, process = self.journal.now(), next(self._processes)
         if node not in self._clients:
-            self._clients[node] = (self.source or self.target).client(self.cluster, node, process)
+            make = self.make_client or self.target.client
+            self._clients[node] = make(self.cluster, node, process)
         done = await perform(self.journal, self._clients[node], process, node, call, self.timeout_s)
         if done.outcome is Outcome.INFO or not self.reuse:
             await self._clients.pop(node).close()

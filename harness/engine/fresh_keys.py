@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion
 from harness.core.protocols import Client
 from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
+from harness.engine.clients import MakeClient
 
 STRIDE = 10**8
 """The distance between the offsets of two runs. No run uses that many keys or values."""
@@ -43,9 +42,7 @@ class FreshKeys:
         await self.client.close()
 
 
-def with_fresh_keys(
-    client: Callable[[Cluster, str, int], Client],
-) -> Callable[[Cluster, str, int], Client]:
+def with_fresh_keys(client: MakeClient) -> MakeClient:
     """Wraps a target's ``client`` function, so that clients use keys that no other run uses.
 
     All these clients add the same random ending to their keys.
@@ -59,16 +56,11 @@ def _moved_steps(steps: Value, offset: int) -> Value:
     """Adds ``offset`` to all numbers of a transaction, except the elements of lists."""
     if not as_steps(steps):
         return steps
-    return tuple(
-        (
-            f,
-            _moved(key, offset),
-            value
-            if f == APPEND or (f != SELECT and isinstance(value, tuple))
-            else _moved(value, offset),
-        )
-        for f, key, value in as_steps(steps)
-    )
+    moved = []
+    for f, key, value in as_steps(steps):
+        has_elements = f == APPEND or (f != SELECT and isinstance(value, tuple))
+        moved.append((f, _moved(key, offset), value if has_elements else _moved(value, offset)))
+    return tuple(moved)
 
 
 def _moved(value: Value, offset: int) -> Value:

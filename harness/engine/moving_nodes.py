@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
 from harness.core.cluster import Cluster
 from harness.core.operations import OR_PEER, Call, Completion
-from harness.core.protocols import Client
+from harness.engine.clients import MakeClient
 
 
 class FollowingClient:
@@ -17,9 +16,7 @@ class FollowingClient:
     Otherwise it would call another node, and the history would name the wrong one.
     """
 
-    def __init__(
-        self, make: Callable[[Cluster, str, int], Client], cluster: Cluster, node: str, process: int
-    ) -> None:
+    def __init__(self, make: MakeClient, cluster: Cluster, node: str, process: int) -> None:
         self._make = partial(make, cluster, node, process)
         self._cluster, self._node = cluster, node
         self._client, self._known = self._make(), self._holders()

@@ -21,8 +21,7 @@ from harness.core.run import RunRecord
 from harness.core.service import LEAST_CALLS, Service, services
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict
-from harness.engine.client_source import ClientSource
-from harness.engine.clients import perform
+from harness.engine.clients import MakeClient, perform
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.recovery import LIVENESS
@@ -41,7 +40,7 @@ TRIED = "further_calls"
 class ServesAgain:
     """Tries reads and writes. The time limit for the recovery has run since ``since_ns``."""
 
-    source: ClientSource
+    make_client: MakeClient
     injector: Injector
     workload: Workload
     spec: RunSpec
@@ -103,7 +102,7 @@ class ServesAgain:
     async def _ask(self, node: str, call: Call) -> Completion:
         self._tried += 1
         process = FIRST_PROCESS + self._tried
-        client = self.source.client(self.injector.cluster, node, process)
+        client = self.make_client(self.injector.cluster, node, process)
         try:
             timeout_s = self.spec.operation_timeout_s
             done = await perform(Journal(), client, process, node, call, timeout_s)

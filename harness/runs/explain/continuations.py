@@ -128,8 +128,7 @@ class Continuations:
         if self.signature.checker in TRACED:
             run.cancel()
         else:
-            load.stop.set()
-            load.injector.stop()
+            load.end()
 
 
 def _generators() -> list[random.Random]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, NoReturn, TypeAlias
 
 from harness.core.errors import EnvironmentFailure
+from harness.core.signals import delayed
 
 Work: TypeAlias = Callable[[Callable[[Any], None]], None]
 """A function that runs in a worker. Its argument sends a result to the parent."""
@@ -50,8 +51,7 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
     try:
         for work in works:
             # Ctrl-C must not come between the start of a worker and its entry in `workers`.
-            before = signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
-            try:
+            with delayed(*ENDING):
                 reader, writer = Pipe(duplex=False)
                 if (pid := fork()) == 0:
                     _work(work, writer, [reader, *workers])
@@ -59,8 +59,6 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
                 writer.close()
                 with suppress(OSError):  # The worker does the same, and may have been quicker.
                     os.setpgid(pid, pid)
-            finally:
-                signal.pthread_sigmask(signal.SIG_SETMASK, before)
         busy = [*workers]
         while count:
             if not busy:
@@ -69,12 +67,12 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
             ready = wait(busy, timeout=0.1)
             for reader in [it for it in busy if it in ready]:
                 try:
-                    kind, content = reader.recv()
+                    content = reader.recv()
                 except EOFError:
                     busy.remove(reader)
                     continue
-                if kind == "error":
-                    raise WorkerError(content)
+                if isinstance(content, WorkerError):
+                    raise content
                 count -= 1
                 yield content
     finally:
@@ -90,16 +88,15 @@ def _work(work: Work, writer: Connection, others: Sequence[Connection]) -> NoRet
         for number in ENDING:
             signal.signal(number, signal.SIG_IGN)
         sys.stdout = sys.stderr = Path(os.devnull).open("w")  # noqa: SIM115
-        work(lambda result: writer.send(("result", result)))
+        work(writer.send)
     except Exception:
-        writer.send(("error", traceback.format_exc()))
+        writer.send(WorkerError(traceback.format_exc()))
     finally:
         os._exit(0)
 
 
 def _end(workers: dict[Connection, int]) -> None:
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
-    try:
+    with delayed(*ENDING):
         for pid in workers.values():
             with suppress(OSError):
                 os.killpg(pid, signal.SIGKILL)
@@ -109,8 +106,6 @@ def _end(workers: dict[Connection, int]) -> None:
                 pass
             reader.close()
             os.waitpid(pid, 0)
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 class SavedFolder:

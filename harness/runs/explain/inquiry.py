@@ -15,7 +15,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
 from harness.engine.conduct import Load, PreparedRun
 from harness.reports.words import folder_command
-from harness.runs.execute import run_quietly
+from harness.runs.execute import completed, run_quietly
 from harness.runs.explain import sentences
 from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.events import Timeline
@@ -24,7 +24,7 @@ from harness.runs.explain.prefixes import Prefixes
 from harness.runs.judge.cause import with_cause
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.search.shrink import SearchEnded, Signature, first_violation
+from harness.runs.search.shrink import SearchEnded, Signature, signature_of
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json
@@ -65,10 +65,7 @@ class Inquiry:
         Raises:
             UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
         """
-        plan, signature = plan_of(record, yes=yes), first_violation(record, check)
-        if signature is None:
-            words = "no check found a violation" if check is None else f"{check} found no violation"
-            raise UsageError(f"{record.folder}: nothing to explain: {words}")
+        plan, signature = plan_of(record, yes=yes), signature_of(record, check, "explain")
         run = prepare_again(plan)
         confirm_run(run)
         found_ns = max(0, signature.found_ns(record) or 0)
@@ -161,9 +158,7 @@ def _watch(run: PreparedRun, record: RunRecord, anomaly: Anomaly) -> Timeline:
 
     with TemporaryDirectory(prefix="harness-") as scratch:
         again = run_quietly(replace(run, on_load=on_load), Path(scratch), checkers=())
-    if again.interrupted:
-        raise KeyboardInterrupt
-    if again.digest != comparable_digest(record.folder):
+    if completed(again).digest != comparable_digest(record.folder):
         raise UsageError(
             f"The run does not repeat exactly. `{folder_command('replay', record.folder)}` says "
             "why, and makes a new run that you can explain."

@@ -11,7 +11,7 @@ from time import monotonic
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import Plan
 from harness.core.units import SECOND
-from harness.runs.execute import run_quietly
+from harness.runs.execute import completed, run_quietly
 from harness.runs.explain.continuations import result_of
 from harness.runs.plan.prepare import prepare_again
 from harness.runs.search.shrink import SearchEnded, Signature
@@ -62,9 +62,7 @@ class Prefixes:
         with TemporaryDirectory(prefix="harness-") as scratch:
             run = prepare_again(plan)
             record = run_quietly(run, Path(scratch), checkers=[self.signature.checker])
-        if record.interrupted:
-            raise KeyboardInterrupt
-        result = result_of(record, self.signature)
+        result = result_of(completed(record), self.signature)
         if result is None and not self._has_result:
             raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
         self._has_result = True

@@ -24,9 +24,8 @@ from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRIC
 from harness.core.operations import History, Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
-from harness.core.run import Ending
 from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
-from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest, worst
+from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest
 from harness.histories.guesses.order import for_model
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
@@ -47,7 +46,7 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
 def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """A violation counts only if all readings of the file have one."""
     judged = _judge(path, recorded, choices)
-    if judged.record.ending.outcome is not RunOutcome.BROKEN:
+    if judged.outcome is not RunOutcome.BROKEN:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
     for doubt in recorded.doubts():
@@ -60,12 +59,10 @@ def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         head = "The limits were too low to decide whether there" if late else "There"
         results = judged.record.results
         decisive, _ = gravest(results) or (results[0], None)
-        words = (
+        return judged.undecided(
             f"{head} is a violation only if {doubt.assumption}. {doubt.advice} "
             f"The violation: {decisive.reason}"
         )
-        ending = Ending.of(RunOutcome.UNDECIDED, words)
-        return replace(judged, record=replace(judged.record, ending=ending))
     return judged
 
 
@@ -77,10 +74,9 @@ def _outcome_otherwise(
         return None
     choices = replace(choices, model=doubt.model or choices.model)
     try:
-        other = _judge(path, replace(recorded, history=doubt.otherwise), choices)
+        return _judge(path, replace(recorded, history=doubt.otherwise), choices).outcome
     except UsageError:
         return None
-    return other.record.ending.outcome
 
 
 def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -138,7 +134,7 @@ def _judge_guessed(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         return _judge_as(model, path, recorded, choices)
 
     judged = judged_as(guessed.models[0])
-    if _is_broken(judged.record.results[1:]):
+    if any(it.verdict is Verdict.INVALID for it in judged.record.results[1:]):
         return judged  # These checks need no model.
     if guessed.proves_violation and len(guessed.models) == 1:
         return _without_doubt(judged, guessed.names[0], judged_as)
@@ -153,7 +149,7 @@ def _without_doubt(judged: Judged, name: str, judged_as: Callable[[str], Judged]
     """
     figures = judged.record.results[0].figures
     doubtful, keys = figures.get(DOUBTFUL), figures.get(DOUBTFUL_KEYS)
-    if judged.record.ending.outcome is not RunOutcome.PASSED or doubtful is None:
+    if judged.outcome is not RunOutcome.PASSED or doubtful is None:
         return judged
     strict = judged_as(name).record
     sentences = (
@@ -179,16 +175,16 @@ def _same_for_all_models(
         UsageError: there is a violation only for some models, or only for one initial state.
     """
     condition = guessed.condition or "if nothing was there at first"
-    if judged.record.ending.outcome is RunOutcome.PASSED and len(guessed.models) > 1:
+    if judged.outcome is RunOutcome.PASSED and len(guessed.models) > 1:
         judged = judged_as(guessed.models[-1])
         condition = f"for the model {guessed.names[-1]}, not for {guessed.names[0]}"
-    if judged.record.ending.outcome is not RunOutcome.BROKEN:
+    if judged.outcome is not RunOutcome.BROKEN:
         return judged
     names = list(guessed.names)
     if "initial" in MODELS[names[0]].options and judged.model == names[0]:
         names.append(f"{names[0]}:initial=any")
         anything = judged_as(names[-1])
-        if anything.record.ending.outcome is RunOutcome.BROKEN:
+        if anything.outcome is RunOutcome.BROKEN:
             return anything
     # The system may be correct, so the message does not begin with a violation.
     sentence = judged.record.results[0].anomalies[0].sentence
@@ -202,10 +198,6 @@ def _same_for_all_models(
     )
 
 
-def _is_broken(results: Sequence[CheckResult]) -> bool:
-    return worst(result.verdict for result in results) is Verdict.INVALID
-
-
 def _judge_as(
     model: str | None,
     path: Path,
@@ -215,8 +207,10 @@ def _judge_as(
 ) -> Judged:
     """Checks a history against a model. The default check is linearizability."""
     history = recorded.history
+    name = None
     if model is not None:
         known = parse_model(model)
+        name = known.name.partition(":")[0]
         for f, index in history.called().items():
             if f not in known.functions:
                 names = ", ".join(sorted(known.functions))
@@ -228,7 +222,6 @@ def _judge_as(
     levels: When = "never" if choices.verdict_only else "unless lost"
     usual = LinearizabilityCheck(promise, choices.engine, levels, explain=not choices.verdict_only)
     checkers = [checker or usual]
-    name = None if model is None else parse_model(model).name.partition(":")[0]
     if name == "set" and has_repeated_elements(history):
         checkers.append(DuplicateCheck())
     if promise == LINEARIZABLE:

@@ -10,8 +10,9 @@ from pathlib import Path
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.core.errors import UsageError
 from harness.core.extras import is_strict
+from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.run import RunRecord
+from harness.core.run import Ending, RunRecord
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
 from harness.histories.reading import Recorded
 from harness.runs.judge.verdict import ending_of_history
@@ -66,6 +67,16 @@ class Judged:
     format: str | None
     check_ms: float
     explain_ms: float
+
+    @property
+    def outcome(self) -> RunOutcome:
+        """How the check ended."""
+        return self.record.ending.outcome
+
+    def undecided(self, words: str) -> Judged:
+        """This result without its verdict. ``words`` give the reason."""
+        ending = Ending.of(RunOutcome.UNDECIDED, words)
+        return replace(self, record=replace(self.record, ending=ending))
 
 
 def run_checks(

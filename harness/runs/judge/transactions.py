@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from harness.checker.checks.isolation import level_of_transactions
@@ -18,7 +19,6 @@ from harness.core.isolation import BETWEEN, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Evidence
-from harness.core.run import Ending
 from harness.core.transactions import LIST_APPEND, RW_REGISTER, TXN
 from harness.core.verdict import LEVELS, LINEARIZABLE
 from harness.histories.reading import Recorded
@@ -38,12 +38,8 @@ def judge_transactions(
         UsageError: the transactions cannot be checked for the promise.
     """
     if choices.promise and choices.promise in BETWEEN:
-        return _between(
-            choices.promise,
-            lambda level: judge_transactions(
-                path, recorded, replace(choices, promise=level), as_one_object
-            ),
-        )
+        judge = partial(judge_transactions, path, recorded, as_one_object=as_one_object)
+        return _between(choices.promise, lambda level: judge(replace(choices, promise=level)))
     history = recorded.history
     given = choices.model or recorded.header.model
     model = model_of(samples(history.operations), given)
@@ -61,7 +57,7 @@ def judge_transactions(
     def searched(*decisive: RunOutcome) -> Judged | None:
         with suppress(UsageError):
             strict = replace(choices, promise=LINEARIZABLE, model=given and "multi-register")
-            if (other := as_one_object(strict)).record.ending.outcome in decisive:
+            if (other := as_one_object(strict)).outcome in decisive:
                 return other
         return None
 
@@ -104,13 +100,12 @@ def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -
         return judged
     warnings = (*record.history.warnings, f"assumed that {assumed.words}")
     other = judged_as(replace(record.history, operations=assumed.operations, warnings=warnings))
-    if other.record.ending.outcome is RunOutcome.PASSED:  # No proof needs the added transaction.
+    if other.outcome is RunOutcome.PASSED:  # No proof needs the added transaction.
         history = replace(record.history, warnings=warnings)
         other = replace(other, record=replace(other.record, history=history))
-    if assumed.likely or other.record.ending.outcome is RunOutcome.BROKEN:
+    if assumed.likely or other.outcome is RunOutcome.BROKEN:
         return other
-    return _undecided(
-        judged,
+    return judged.undecided(
         f"There is a violation unless {assumed.words}. Record the initial data as the first "
         f"transaction, or pass --model {judged.model} if there was none.",
     )
@@ -119,14 +114,9 @@ def _with_initial_rows(judged: Judged, judged_as: Callable[[History], Judged]) -
 def _between(promise: str, judged_for: Callable[[str], Judged]) -> Judged:
     """Decides a level without a check of its own by a stronger and a weaker one."""
     weaker, stronger = BETWEEN[promise]
-    if (judged := judged_for(stronger)).record.ending.outcome is not RunOutcome.BROKEN:
+    if (judged := judged_for(stronger)).outcome is not RunOutcome.BROKEN:
         return judged
-    if (weak := judged_for(weaker)).record.ending.outcome is not RunOutcome.PASSED:
+    if (weak := judged_for(weaker)).outcome is not RunOutcome.PASSED:
         return weak
     words = f"The history keeps {weaker} and violates {stronger}"
-    return _undecided(judged, f"{words}. There is no check for {promise}, which lies between them.")
-
-
-def _undecided(judged: Judged, words: str) -> Judged:
-    ending = Ending.of(RunOutcome.UNDECIDED, words)
-    return replace(judged, record=replace(judged.record, ending=ending))
+    return judged.undecided(f"{words}. There is no check for {promise}, which lies between them.")

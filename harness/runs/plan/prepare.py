@@ -12,6 +12,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Nemesis, Workload
 from harness.core.run import RunRecord
 from harness.engine import PreparedRun
+from harness.engine.clients import MakeClient
 from harness.engine.failovers import as_it_happened
 from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
@@ -19,7 +20,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import program_versions
 from harness.runs.plan.schedule import can_plan, make_nemeses, make_schedule
-from harness.runs.plan.system import MakeClient, System
+from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
 

@@ -6,7 +6,7 @@ ask :class:`System`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 from functools import cached_property, partial
@@ -17,13 +17,12 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
-from harness.core.cluster import Cluster, Runtime
+from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.protocols import (
     AcceptsExternalContainers,
-    Client,
     Containers,
     ExplainsNodes,
     ExternalContainers,
@@ -39,6 +38,7 @@ from harness.core.protocols import (
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop
 from harness.core.verdict import LINEARIZABLE
+from harness.engine.clients import MakeClient
 from harness.engine.conduct import NEEDS_DISKS
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.moving_nodes import FollowingClient
@@ -54,8 +54,6 @@ from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.sql.target import SqlTarget
 from harness.workloads.definitions import probe_of
-
-MakeClient = Callable[[Cluster, str, int], Client]
 
 _EXTERNAL = "in containers that the harness did not start"
 

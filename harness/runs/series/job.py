@@ -180,10 +180,9 @@ class SuiteJob(Job):
         simulated = record.plan is not None and record.plan.runtime == "sim"
         if signature is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
             return ""
-        with TemporaryDirectory(dir=self.scratch) as folder:
-            until = time.monotonic() + self.until - time.time()
-            attempts = Trials(signature, Path(folder), until, each=1, most=TRIALS)
-            least = search(first_failure(record, signature), attempts, lambda _words: None)
+        until = time.monotonic() + self.until - time.time()
+        attempts = Trials(signature, self.scratch, until, each=1, most=TRIALS)
+        least = search(first_failure(record, signature), attempts, lambda _words: None)
         if attempts.is_over():
             return ""  # an incomplete search depends on the speed of the machine
         return ", ".join(sorted({step.fault.kind for step in least.plan.schedule})) or "no fault"

@@ -43,7 +43,7 @@ def worker(target: ScriptedTarget, script: Script, recorder: Recorder) -> Worker
         thread=2,
         node="n3",
         cluster=NO_CLUSTER,
-        target=as_target(target),
+        make_client=as_target(target).client,
         workload=script,
         journal=journal(recorder),
         pace=Pace(0, 4),

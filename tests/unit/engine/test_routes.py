@@ -48,7 +48,7 @@ def load(answer, functions=("read", "write"), avoided=()):
         target, pace = SimpleNamespace(client=client), Pace(60, THREADS)
         homes = enumerate(NODES * 2)
         workers = [
-            Worker(it, node, NO_CLUSTER, target, workload, journal, pace, 5, THREADS)
+            Worker(it, node, NO_CLUSTER, target.client, workload, journal, pace, 5, THREADS)
             for it, node in homes
         ]
         for worker in workers:
