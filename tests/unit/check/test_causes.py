@@ -26,7 +26,8 @@ from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outco
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.verdict import REPEATED, Anomaly, CheckResult, Verdict
-from tests.unit.reports import records
+from tests.evidence import facts
+from tests.unit.reports import golden, records
 from tests.unit.reports.records import FAULTS, STALE, fault, ms, op
 
 LOST = Anomaly("lost element", "4 of 104 acknowledged additions are gone for good.", at_ns=ms(6e4))
@@ -60,6 +61,12 @@ def named(record: RunRecord, anomaly: Anomaly) -> tuple[str, str | None] | None:
     """The id and the node of the cause, if the report shows one."""
     cause = likely_cause(record, anomaly)
     return (cause.id, cause.node) if cause.evidence else None
+
+
+def stated(record: RunRecord, anomaly: Anomaly) -> tuple[str, str | None, str]:
+    """The id and the node of the cause, and the names and numbers in its evidence."""
+    cause = likely_cause(record, anomaly)
+    return cause.id, cause.node, facts(cause.words)
 
 
 def reported(record: RunRecord, anomaly: Anomaly) -> str:
@@ -113,12 +120,8 @@ def test_roles() -> None:
 
 
 def test_a_leader_that_was_cut_off_accepted_writes() -> None:
-    words = reported(losing("n2", 23_000, 24_000, 27_000, 29_000), LOST)
-    assert words == (
-        "n2 and n4 were both leader during partition F2. When it ended, the "
-        "writes that n2 had accepted were discarded. All 4 lost additions were acknowledged during "
-        "this time."
-    )
+    cause = stated(losing("n2", 23_000, 24_000, 27_000, 29_000), LOST)
+    assert cause == (ids.UNREPLICATED, "n2", "n2 n4 F2 n2 4")
     # The same partition, but the writes were lost at other times, or on the majority's side.
     assert not reported(losing("n2", 23_000, 33_000, 41_000, 50_000), LOST)
     assert not reported(losing("n2", 1_000, 2_000, 3_000, 4_000), LOST)
@@ -133,21 +136,17 @@ def test_a_leader_that_was_cut_off_and_elected_again_later() -> None:
         RoleSpan("n4", "leader", 0, ms(24_000), ms(42_000)),
     )
     run = replace(losing("n2", 22_100, 22_500, 23_000), roles=roles)
-    assert "the writes that n2 had accepted were discarded" in reported(run, LOST)
+    assert stated(run, LOST) == (ids.UNREPLICATED, "n2", "n2 n4 F2 n2 3")
 
 
 def test_a_crash_before_other_nodes_had_a_copy() -> None:
     faults = [KILL]
-    words = reported(losing("n4", 34_800, 34_900, 34_990, faults=faults), LOST)
-    assert words == (
-        "All 3 lost additions were acknowledged by n4 in the last 200 ms before it was killed (F3)."
-    )
+    cause = stated(losing("n4", 34_800, 34_900, 34_990, faults=faults), LOST)
+    assert cause == (ids.UNREPLICATED, "n4", "3 n4 200 F3")
     assert not reported(losing("n4", 31_000, 32_000, 32_500, faults=faults), LOST)
     # Another node answered the client, and one answer arrived after the crash.
-    assert reported(losing("n3", 34_800, 34_900, 35_001, faults=faults), LOST) == (
-        "All 3 lost additions were acknowledged in the last 200 ms before the leader n4 was killed "
-        "(F3)."
-    )
+    cause = stated(losing("n3", 34_800, 34_900, 35_001, faults=faults), LOST)
+    assert cause == (ids.UNREPLICATED, "n4", "3 200 n4 F3")
 
 
 def test_one_lost_write_is_singular() -> None:
@@ -190,16 +189,13 @@ KINDS = {
 }
 EARLY = {f"e{n}": 1_000 * n for n in range(1, 16)}
 LATE = {f"l{n}": 40_000 + n for n in range(10)}
-IN_MEMORY = (
-    "Acknowledged data was lost when all nodes were killed (K1). The servers keep their data only "
-    "in memory, or do not sync it to disk before they acknowledge it."
-)
+IN_MEMORY = (ids.NOT_ON_DISK, None, "K1")
 
 
 @pytest.mark.parametrize("f", KINDS)
 def test_data_that_was_only_in_memory(f: str) -> None:
     lost = Anomaly(KINDS[f], "Some are gone for good.", at_ns=ms(6e4))
-    assert reported(keys(f, LATE, EARLY), lost) == IN_MEMORY
+    assert stated(keys(f, LATE, EARLY), lost) == IN_MEMORY
     # All servers were down, but older data survived, or newer data is lost.
     some = {name: EARLY[name] for name in ("e1", "e2", "e3")}
     assert not reported(keys(f, {**EARLY, **LATE}, {"x": 3_500, "y": 4_500}), lost)
@@ -219,10 +215,7 @@ def test_the_only_leader_lost_its_data() -> None:
     killed = fault("K1", "kill", 30, 34, "n4", nodes=("n4",))
     run = replace(keys("write", LATE, EARLY), faults=(killed,))
     alone = RoleSpan("n4", "leader", 0, 0, ms(6e4))
-    assert reported(replace(run, roles=(alone,)), lost) == (
-        "Acknowledged data was lost when n4, the only leader, was killed (K1). It keeps its data "
-        "only in memory, or does not sync it to disk before it acknowledges it."
-    )
+    assert stated(replace(run, roles=(alone,)), lost) == (ids.NOT_ON_DISK, "n4", "n4 K1")
     another = replace(alone, node="n2")
     assert not reported(replace(run, roles=(alone, another)), lost)
 
@@ -232,7 +225,7 @@ def test_the_newest_elements_of_a_set_were_not_on_disk() -> None:
     last = [op(800 + n, 1, Call("add", "e1", 20 + n), 29_900, 29_950 + n) for n in range(5)]
     operations = sorted([*run.history.operations, *last], key=lambda item: item.start)
     lost = Anomaly("lost element", "Some are gone for good.", at_ns=ms(6e4))
-    assert reported(replace(run, history=History(operations)), lost) == IN_MEMORY
+    assert stated(replace(run, history=History(operations)), lost) == IN_MEMORY
 
 
 def test_several_kills_together_stop_all_nodes() -> None:
@@ -240,7 +233,7 @@ def test_several_kills_together_stop_all_nodes() -> None:
     first = fault("K1", "kill", 28, 36, "two", nodes=NODES[:2])
     rest = fault("K2", "kill", 30, 34, "three", nodes=NODES[2:])
     run = replace(keys("write", LATE, EARLY), faults=(first, rest))
-    assert reported(run, lost) == IN_MEMORY.replace("K1", "K2")
+    assert stated(run, lost) == (ids.NOT_ON_DISK, None, "K2")
     later = replace(rest, began_ns=ms(37e3), ended_ns=ms(39e3))
     assert not reported(replace(run, faults=(first, later)), lost)
 
@@ -273,37 +266,36 @@ def reading(node: str, at_ms: float) -> tuple[RunRecord, Anomaly]:
 
 
 def test_old_data_from_a_node_that_could_not_know_better() -> None:
-    isolated = reported(*reading("n2", 23_345))
-    assert isolated.startswith(
-        "The answer came from n2, which had been cut off from the majority for 1.3 s and was"
-    )
-    assert reported(*reading("n4", 22_420)) == (
-        "The answer came from n4, 10 ms after it had become leader."
-    )
+    # The old leader also accepted writes, so its stale read is only a symptom.
+    assert stated(*reading("n2", 23_345)) == (ids.UNREPLICATED, "n2", "n2 1.3 3 n4 4")
+    # Several causes fit a stale read at a new leader, so there is no id.
+    assert stated(*reading("n4", 22_420)) == ("", "n4", "n4 10")
     # The new leader long after its election, the old leader before the partition, and a follower.
     assert not reported(*reading("n4", 23_345))
     assert not reported(*reading("n2", 21_000))
     assert not reported(*reading("n3", 23_345))
 
 
-def test_a_follower_answers_from_its_own_copy() -> None:
+def read_at_a_follower() -> tuple[RunRecord, Anomaly]:
     first, second = (
         op(n, 1, Call("write", "k7", n), at, at + 2, node="n2")
         for n, at in enumerate((17_000, 18_000))
     )
     read = op(9, 7, Call("read", "k7"), 18_010, 18_012, result=0, node="n3")
     record = replace(records.stale_read(), history=records.history(first, second, read))
-    stale = replace(STALE, operations=(0, 1, 9), culprit=9, at_ns=ms(18_012))
-    assert reported(record, stale) == (
-        "The answer came from n3, which was not the leader. Its copy was behind that of n2, the "
-        "leader during the whole time."
-    )
+    return record, replace(STALE, operations=(0, 1, 9), culprit=9, at_ns=ms(18_012))
+
+
+def test_a_follower_answers_from_its_own_copy() -> None:
+    record, stale = read_at_a_follower()
+    first, second, read = (it for it in record.history.operations if it.call.key == "k7")
+    assert stated(record, stale) == (ids.LAGGING_FOLLOWER, "n3", "n3 n2")
     # Another node was leader when the write was acknowledged. The new leader may lack the write.
     early = (replace(it, start=ms(15e3), end=ms(15e3)) for it in (first, second))
     assert not reported(replace(record, history=records.history(*early, read)), stale)
 
 
-def test_a_value_that_a_leader_returned_too_early() -> None:
+def dirty_read() -> tuple[RunRecord, Anomaly]:
     write = op(1, 1, Call("write", "k", 5), 21_000, None, outcome=Outcome.INFO, node="n2")
     read = op(2, 2, Call("read", "k"), 21_010, 21_012, result=5, node="n2")
     final = op(900, FIRST_FINAL, Call("read", "k"), 60_000, 60_001)
@@ -312,11 +304,13 @@ def test_a_value_that_a_leader_returned_too_early() -> None:
         RoleSpan("n4", "leader", 0, ms(22_000), ms(60_000)),
     )
     record = replace(records.valid(), history=History((write, read, final)), roles=roles)
-    dirty = Anomaly("dirty read", "Process 2 read 5.", (1, 2, 900), 2, at_ns=ms(21_012))
-    assert reported(record, dirty) == (
-        "n2 was the leader and returned the value although its write was not acknowledged. Then n4 "
-        "became the leader, and the write was discarded."
-    )
+    return record, Anomaly("dirty read", "Process 2 read 5.", (1, 2, 900), 2, at_ns=ms(21_012))
+
+
+def test_a_value_that_a_leader_returned_too_early() -> None:
+    record, dirty = dirty_read()
+    roles = record.roles
+    assert stated(record, dirty) == (ids.UNCOMMITTED_READ, "n2", "n2 n4")
     crash = RoleSpan("n2", "down", 0, ms(21_500), ms(60_000))
     assert not reported(replace(record, roles=(*roles, crash)), dirty)
     assert not reported(replace(record, roles=roles[:1]), dirty)
@@ -413,7 +407,7 @@ def test_banks_that_were_only_in_memory():
         ]
         return replace(run, history=History(operations))
 
-    assert reported(as_bank(keys("write", LATE, EARLY)), lost) == IN_MEMORY
+    assert stated(as_bank(keys("write", LATE, EARLY)), lost) == IN_MEMORY
     assert not reported(as_bank(keys("write", EARLY, LATE)), lost)
 
 
@@ -479,3 +473,21 @@ def test_an_earlier_violation_inside_the_nodes_is_the_cause() -> None:
 def test_old_data_soon_after_a_partition(at_ms: int, *, found: bool) -> None:
     record, stale = reading("n1", at_ms)
     assert ("separated n1 from n4" in reported(replace(record, roles=()), stale)) is found
+
+
+def test_the_wording_of_causes() -> None:
+    in_memory = keys("add", LATE, EARLY)
+    killed = fault("K1", "kill", 30, 34, "n4", nodes=("n4",))
+    alone = RoleSpan("n4", "leader", 0, 0, ms(6e4))
+    runs = [
+        (losing("n2", 23_000, 24_000, 27_000, 29_000), LOST),
+        (losing("n4", 34_800, 34_900, 34_990, faults=[KILL]), LOST),
+        (losing("n3", 34_800, 34_900, 35_001, faults=[KILL]), LOST),
+        (in_memory, LOST),
+        (replace(in_memory, faults=(killed,), roles=(alone,)), LOST),
+        reading("n2", 23_345),
+        reading("n4", 22_420),
+        read_at_a_follower(),
+        dirty_read(),
+    ]
+    golden.check("causes.txt", "".join(f"{reported(*it)}\n" for it in runs))

@@ -18,8 +18,9 @@ from harness.checker.checks.registry import CHECKERS
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
-from harness.core.verdict import CheckResult, Verdict, gravest
+from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.runs.judge.verdict import ending_of_history
+from tests.evidence import facts
 from tests.fuzz_checker import linearizable
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
@@ -54,6 +55,10 @@ def final(f: str, value: Value, node: str = "n1", key: str = "k") -> Operation:
 def judged(checker: str, *operations: Operation, model: str | None = None) -> CheckResult:
     history = History(tuple(sorted(operations, key=lambda it: it.start)))
     return CHECKERS[checker].check(Evidence(history, NODES, model), Limits())
+
+
+def counted(anomaly: Anomaly) -> tuple[str, str]:
+    return anomaly.kind, facts(anomaly.sentence)
 
 
 # -- which reads count -----------------------------------------------------------------------------
@@ -135,12 +140,12 @@ def test_what_only_an_outdated_node_lacks_is_not_lost() -> None:
     alone = final("read", (), "n2", "k1"), final("read", (), "n1", "k2")
     whole = [final("read", (1,), node, "k3") for node in NODES]
     result = judged("set", *added, *alone, *whole)
-    assert result.anomalies[0].sentence == "2 of 3 acknowledged additions are gone for good."
+    assert counted(result.anomalies[0]) == ("lost element", "2 3")
     behind = [*whole[:1], final("read", (), "n2", "k3"), *whole[2:]]
     result = judged("set", *added, *alone, *behind)
-    assert [it.sentence for it in result.anomalies][:2] == [
-        "1 of 3 acknowledged additions is gone for good.",
-        "2 of 3 acknowledged additions are missing at some nodes (2 at n2).",
+    assert [counted(it) for it in result.anomalies[:2]] == [
+        ("lost element", "1 3"),
+        ("missing at some nodes", "2 3 2 n2"),
     ]
 
 
@@ -315,4 +320,4 @@ def test_the_most_severe_finding_of_several_checks() -> None:
     inside = CheckResult("one-leader", Verdict.INVALID, "two leaders")
     found = gravest([inside, order, lost])
     assert found is not None
-    assert found[1].sentence == "1 of 3 acknowledged additions is gone for good."
+    assert counted(found[1]) == ("lost element", "1 3")

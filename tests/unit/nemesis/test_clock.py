@@ -66,13 +66,14 @@ def test_the_offset_of_a_machine_is_no_fault(monkeypatch: pytest.MonkeyPatch) ->
     assert not skew(OFFSET, cluster).undone.holds
     monkeypatch.setattr(cluster, "wall_offset_ns", lambda _node: 9 * SECOND, raising=False)
     done = skew(OFFSET, cluster)
-    assert done.effect.words == "clock offset read in the server: n3 -2500 ms"
+    assert done.effect.holds
+    assert done.effect.figures["offsets_ms"] == Record((("n3", (-2500, -2500)),))
     assert done.undone.holds
 
 
 def test_the_figures_are_the_offsets_that_were_read() -> None:
     done = skew(OFFSET, FakeCluster())
-    assert done.effect.words == "clock offset read in the server: n3 -2500 ms"
+    assert done.effect.holds
     offsets = done.effect.figures["offsets_ms"]
     assert isinstance(offsets, Record)
     assert offsets.get("n3") == (-2500, -2500)

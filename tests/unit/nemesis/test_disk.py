@@ -10,8 +10,8 @@ import pytest
 
 from harness.core.cluster import DiskTrouble, ProcessState
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.faults import FaultSpec
-from harness.core.values import Value
+from harness.core.faults import NOT_BACK, FaultSpec
+from harness.core.values import Record, Value
 from harness.nemesis.disk import Disk
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
@@ -55,7 +55,7 @@ def test_a_disk_that_keeps_working(how: str) -> None:
     cluster.disks.ignores_requests = True
     done = inject(how, cluster)
     assert not done.effect.holds
-    assert done.effect.words == "no writes by n3"
+    assert done.effect.figures == {"met": Record((("n3", 0),)), "gone": ()}
     assert done.undone.holds
 
 
@@ -107,8 +107,9 @@ def test_a_server_that_serves_damaged_data() -> None:
     cluster.disks.accepts_damage = True
     done = inject("flip", cluster)
     assert done.effect.holds, done.effect.words
-    assert done.effect.words.endswith("serves with it: n3")
-    assert done.undone.words == "the disks work again"
+    assert done.effect.figures == {"refused": (), "serving": ("n3",)}
+    assert done.undone.holds
+    assert done.undone.figures["started"] == ()
 
 
 @pytest.mark.parametrize("how", ["flip", "full"])
@@ -126,7 +127,7 @@ def test_a_server_that_does_not_restart(how: str) -> None:
         assert (await fault.prove(where)).holds
         undone = await fault.end(where)
         assert not undone.holds
-        assert undone.words == "restarted, but not serving: n3"
+        assert undone.figures[NOT_BACK] == ("n3",)
 
     run(story())
 

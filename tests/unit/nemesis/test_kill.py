@@ -8,7 +8,7 @@ import random
 import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.faults import FaultSpec
+from harness.core.faults import NOT_BACK, FaultSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import SECOND
 from harness.core.values import Value
@@ -105,7 +105,7 @@ def test_a_server_that_does_not_restart() -> None:
     done = hit(Kill(), "one", cluster)
     assert done.effect.holds
     assert not done.undone.holds
-    assert done.undone.words == "restarted, but not serving: n3"
+    assert done.undone.figures[NOT_BACK] == ("n3",)
 
 
 def test_restarts_that_fail_can_be_repeated() -> None:

@@ -41,7 +41,6 @@ def drops(done: Course) -> dict[str, Value]:
 def test_the_leader_is_cut_off_and_reconnected() -> None:
     cluster = FakeCluster()
     done = cut("leader", cluster, FakeTarget(cluster, crowned="n2"))
-    assert done.resolved.words == "n2 | n3 n1 n5 n4 (leader was n2)"
     assert done.resolved.data["leader"] == "n2"
     assert done.resolved.data["groups"] == (("n2",), ("n3", "n1", "n5", "n4"))
     assert drops(done) == {
@@ -114,7 +113,7 @@ def test_links_that_are_not_cut() -> None:
     cluster.network.ignores_requests = True
     done = cut("one", cluster)
     assert not done.effect.holds
-    assert "packets still pass" in done.effect.words
+    assert done.effect.figures["links_leaking"] == done.effect.figures["links_cut"] == 8
     assert done.undone.holds
 
 
@@ -144,7 +143,8 @@ def test_a_system_that_sends_no_packets() -> None:
     cluster.network.idle = True
     done = cut("one", cluster)
     assert not done.effect.holds
-    assert done.effect.words == "the partition dropped no packets"
+    figures = done.effect.figures
+    assert figures["dropped"] == figures["links_leaking"] == figures["links_dead_beside"] == 0
 
 
 def test_a_partition_that_does_not_heal() -> None:

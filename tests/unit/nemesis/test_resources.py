@@ -9,7 +9,7 @@ import pytest
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
 from harness.core.units import SECOND
-from harness.core.values import Value
+from harness.core.values import Record, Value
 from harness.nemesis.resources import Resources
 from tests.fakes import FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
@@ -53,7 +53,7 @@ def test_a_server_that_does_not_reach_its_limit(how: str) -> None:
     cluster.resources.plenty = True
     done = inject(how, cluster)
     assert not done.effect.holds
-    assert done.effect.words == "limit not reached by n3"
+    assert done.effect.figures == {"met": Record((("n3", 0),)), "gone": ()}
     assert cluster.is_whole()
 
 
@@ -62,8 +62,9 @@ def test_a_server_that_the_kernel_kills() -> None:
     cluster.resources.fatal = True
     done = inject("memory", cluster)
     assert done.effect.holds
-    assert done.effect.words.endswith("exited: n3")
-    assert done.undone.words == "no limits; restarted: n3"
+    assert done.effect.figures["gone"] == ("n3",)
+    assert done.undone.holds
+    assert done.undone.figures["started"] == ("n3",)
     assert cluster.is_whole()
 
 

@@ -67,7 +67,7 @@ def test_a_server_that_ignores_sigterm() -> None:
     cluster.processes.stubborn.add("n3")
     course = inject("orderly", cluster)
     assert course.effect.holds
-    assert course.effect.words.endswith("killed because SIGTERM had no effect: n3")
+    assert course.effect.figures["killed"] == ("n3",)
 
 
 def test_a_crash_loop_without_restarts() -> None:
@@ -97,7 +97,7 @@ def test_a_rolling_restart_skips_servers_that_are_down() -> None:
         await fault.begin(where)
         effect = await fault.prove(where)
         assert effect.holds
-        assert effect.words.endswith("skipped, because down or paused: n1")
+        assert effect.figures["spared"] == ("n1",)
         assert (await fault.end(where)).holds
 
     run(story())

@@ -8,7 +8,9 @@ import pytest
 
 from harness.core.errors import FormatError
 from harness.core.operations import History
+from harness.histories.reading import Recorded
 from harness.store import read_history
+from tests.evidence import warned
 
 EVENTS = """process,type,f,key,value,time
 0,invoke,write,x,1,10
@@ -29,12 +31,16 @@ MARKDOWN = """| process | type | f | value |
 """
 
 
-def read(text: str, folder: Path) -> History:
+def recorded(text: str, folder: Path) -> Recorded:
     path = folder / "h.csv"
     path.write_text(text)
-    recorded = read_history(path)
-    assert recorded.format == "csv"
-    return recorded.history
+    found = read_history(path)
+    assert found.format == "csv"
+    return found
+
+
+def read(text: str, folder: Path) -> History:
+    return recorded(text, folder).history
 
 
 def words(history: History) -> list[str]:
@@ -124,8 +130,8 @@ def test_numbers_that_a_spreadsheet_rounded_are_refused(number: str, tmp_path: P
 
 
 def test_a_table_that_is_cut_off(tmp_path: Path) -> None:
-    history = read(EVENTS[:-1], tmp_path)
-    assert history.warnings[0] == "the last line has no line end: it may be cut off"
+    found = recorded(EVENTS[:-1], tmp_path)
+    assert warned(found)[0] == "open-row"
     with pytest.raises(FormatError, match=r"h.csv:5:1: this row is cut off"):
         read(EVENTS[:-5], tmp_path)
 

@@ -26,6 +26,7 @@ from harness.core.operations import Outcome
 from harness.histories.formats import recognise
 from harness.histories.source import Text
 from harness.store import read_history
+from tests.evidence import warned
 
 if sys.version_info >= (3, 14):
     from compression import zstd
@@ -165,9 +166,9 @@ def test_both_forms_of_an_accent_are_one_name(escaped: bool, tmp_path: Path) -> 
     lines = [{"process": 0, "type": "invoke", "f": "write", "key": name} for name in names]
     rows = [json.dumps(line | {"process": n}, ensure_ascii=escaped) for n, line in enumerate(lines)]
     path.write_text("\n".join(rows))
-    history = read_history(path).history
-    assert {item.call.key for item in history.operations} == {names[0]}
-    assert "count as equal" in history.warnings[0]
+    found = read_history(path)
+    assert {item.call.key for item in found.history.operations} == {names[0]}
+    assert warned(found)[0] == "accents"
     path.write_text(rows[1])
     assert read_history(path).history.warnings == ()
 

@@ -10,13 +10,19 @@ from harness.core.errors import FormatError
 from harness.core.operations import History, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.formats import read_text
+from harness.histories.reading import Recorded
 from harness.histories.source import Text
 from harness.store import read_history
 from tests.edn_writer import to_edn
+from tests.evidence import warned
+
+
+def recorded(text: str) -> Recorded:
+    return read_text(Text(text, "f.edn"), "edn")
 
 
 def edn(text: str) -> History:
-    return read_text(Text(text, "f.edn"), "edn").history
+    return recorded(text).history
 
 
 def summary(history: History) -> list[tuple[str, str, str | None]]:
@@ -76,12 +82,12 @@ def test_only_some_errors_are_a_mismatch(error: str, kept: str | None) -> None:
 def test_a_failed_read_stays_failed() -> None:
     call = "{:process 1 :type :invoke :f :read :value [5 nil]}"
     failed = "{:process 1 :type :fail :f :read :value [5 nil] :error"
-    history = edn(f'{call} {failed} [:key-does-not-exist "5"]}} {call} {failed} :no-leader}}')
-    assert summary(history) == [
+    found = recorded(f'{call} {failed} [:key-does-not-exist "5"]}} {call} {failed} :no-leader}}')
+    assert summary(found.history) == [
         ("read", "fail", '[:key-does-not-exist "5"]'),
         ("read", "fail", "no-leader"),
     ]
-    assert "failed reads are not judged" in history.warnings[-1]
+    assert warned(found)[-1] == "failed-reads"
 
 
 def test_the_nemesis_is_not_a_client() -> None:
@@ -124,19 +130,18 @@ TIMED = """{:process 0 :type :invoke :f :read :time 100} {:process 1 :type :invo
     ("time", "spans", "timed", "warning"),
     [
         (":time 200", [(100, 300), (200, 400)], True, None),
-        (":time 100", [(100, 300), (101, 400)], True, "with equal times"),
-        (":time 50", [(50, 400), (100, 300)], True, "go back: events are sorted"),
-        ("", [(0, 2), (1, 3)], False, "have no time"),
+        (":time 100", [(100, 300), (101, 400)], True, "tied"),
+        (":time 50", [(50, 400), (100, 300)], True, "one-clock"),
+        ("", [(0, 2), (1, 3)], False, "missing-times"),
     ],
 )
 def test_times_order_events(
     time: str, spans: list[tuple[int, int]], timed: bool, warning: str | None
 ) -> None:
-    history = edn(TIMED % time)
-    assert [(item.start, item.end) for item in history.operations] == spans
-    assert history.timed is timed
-    assert len(history.warnings) == (warning is not None)
-    assert (warning or "") in "".join(history.warnings)
+    found = recorded(TIMED % time)
+    assert [(item.start, item.end) for item in found.history.operations] == spans
+    assert found.history.timed is timed
+    assert warned(found) == ([warning] if warning else [])
 
 
 @pytest.mark.parametrize(
@@ -276,8 +281,8 @@ def test_large_process_numbers_are_no_final_reads() -> None:
     In Jepsen's histories it does not, because a process gets a new number after each call with an
     unknown outcome.
     """
-    history = edn(
+    found = recorded(
         "{:process 1402347 :type :invoke :f :read} {:process 1402347 :type :ok :f :read :value 1}"
     )
-    assert not history.operations[0].final
-    assert history.warnings == ("processes with large numbers are numbered: 1402347 is 0",)
+    assert not found.history.operations[0].final
+    assert warned(found) == ["process-numbers 1402347 0"]

@@ -8,7 +8,9 @@ from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.core.values import Record
 from harness.histories.formats import read_text
+from harness.histories.reading import Recorded
 from harness.histories.source import Text
+from tests.evidence import warned
 
 OPERATIONS = (
     ("3", ":invoke", ":write", "1"),
@@ -35,8 +37,12 @@ HEADS = {
 }
 
 
+def recorded(*lines: str, end: str = "\n") -> Recorded:
+    return read_text(Text("\n".join(lines) + end, "f.log"), "jepsen-log")
+
+
 def log(*lines: str, end: str = "\n") -> History:
-    return read_text(Text("\n".join(lines) + end, "f.log"), "jepsen-log").history
+    return recorded(*lines, end=end).history
 
 
 def summary(history: History) -> list[tuple[str, str, str | None]]:
@@ -103,19 +109,19 @@ def test_a_value_may_have_several_lines() -> None:
 
 
 def test_other_lines_are_left_out_with_a_warning() -> None:
-    history = log(
+    found = recorded(
         "$ lein run test",
         "INFO jepsen.util - 0\t:invoke\t:write\t3",
         "...",
         "INFO jepsen.util - 0\t:ok\t:write\t3",
     )
-    assert summary(history) == [("write 3", "ok", None)]
-    assert history.warnings == ("2 lines without an operation left out, the first is line 1",)
+    assert summary(found.history) == [("write 3", "ok", None)]
+    assert warned(found) == ["other-lines 2 1"]
 
 
 def test_events_that_a_checker_repeats_are_left_out() -> None:
     """Until 2015, Jepsen's checker printed some events again, after the log of the run."""
-    history = log(
+    found = recorded(
         "INFO  jepsen.util - 0 :invoke :read nil",
         "INFO  jepsen.util - 0 :ok :read 3",
         "Not linearizable. Linearizable prefix was:",
@@ -124,14 +130,14 @@ def test_events_that_a_checker_repeats_are_left_out() -> None:
         "Followed by inconsistent operation:",
         "0\t:ok\t:read\t3",
     )
-    assert summary(history) == [("read → 3", "ok", None)]
-    assert history.warnings == ("4 lines without an operation left out, the first is line 3",)
+    assert summary(found.history) == [("read → 3", "ok", None)]
+    assert warned(found) == ["other-lines 4 3"]
 
 
 def test_history_txt_has_only_operations_and_their_errors() -> None:
     rows = ["0\t:invoke\t:write\t3", "0\t:info\t:write\t3\trefused:", "\tat java.lang.Thread.run"]
     assert summary(log(*rows)) == [("write 3", "info", "refused:")]
-    assert log(*rows).warnings == ("1 line without an operation left out, the first is line 3",)
+    assert warned(recorded(*rows)) == ["other-lines 1 3"]
     for place, line in ((0, "$ cat history.txt"), (1, "0\t:\tcas\t[1 2]"), (1, "...")):
         with pytest.raises(FormatError, match=rf"f\.log:{place + 1}:1: expected an operation"):
             log(*rows[:place], line, *rows[place:])
@@ -139,9 +145,9 @@ def test_history_txt_has_only_operations_and_their_errors() -> None:
 
 def test_a_last_line_without_its_end() -> None:
     rows = ["0 :invoke :write 34", "0 :ok :write 34"]
-    history = log(*rows, end="")
-    assert summary(history) == [("write 34", "ok", None)]
-    assert history.warnings == ("line 2 has no line end: it may be cut off",)
+    found = recorded(*rows, end="")
+    assert summary(found.history) == [("write 34", "ok", None)]
+    assert warned(found) == ["open-end 2"]
     for half in (
         "0",
         "0 :o",
@@ -150,9 +156,9 @@ def test_a_last_line_without_its_end() -> None:
         "INFO jepsen.util: 0 :invo",
         "1 :invoke :cas [3",
     ):
-        history = log(rows[0], half, end="")
-        assert summary(history) == [("write 34", "info", "no completion recorded")]
-        assert history.warnings == ("line 2 is cut off and was left out",)
+        found = recorded(rows[0], half, end="")
+        assert summary(found.history) == [("write 34", "info", "no completion recorded")]
+        assert warned(found) == ["cut-off 2"]
 
 
 INVOKE = "INFO  jepsen.util - 3 :invoke :write 1"

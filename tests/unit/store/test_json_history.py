@@ -9,11 +9,17 @@ import pytest
 from harness.core.errors import FormatError
 from harness.core.operations import History
 from harness.histories.formats import read_text
+from harness.histories.reading import Recorded
 from harness.histories.source import Text
+from tests.evidence import warned
+
+
+def recorded(text: str) -> Recorded:
+    return read_text(Text(text, "h.json"), "json")
 
 
 def read(text: str) -> History:
-    return read_text(Text(text, "h.json"), "json").history
+    return recorded(text).history
 
 
 def summary(history: History) -> list[tuple[int, str, str]]:
@@ -104,24 +110,24 @@ def test_jepsens_log_in_json() -> None:
 
 
 def test_a_first_object_without_an_event_is_left_out() -> None:
-    history = read('{"test": "x", "nodes": 3}\n' + LINES)
-    assert len(history) == 2
-    assert history.warnings == ("line 1 is not an event and was left out",)
+    found = recorded('{"test": "x", "nodes": 3}\n' + LINES)
+    assert len(found.history) == 2
+    assert warned(found) == ["title 1"]
 
 
 @pytest.mark.parametrize(
-    ("text", "warning"),
+    ("text", "line"),
     [
-        (LINES[:-20], "line 5 is cut off and was left out"),
-        (LINES[:-3], "line 5 is cut off and was left out"),
-        (json.dumps(EVENTS, indent=2)[:-60], "line 37 is cut off and was left out"),
-        (json.dumps(EVENTS)[:-1], "the file is cut off in line 1: the events before it were read"),
+        (LINES[:-20], 5),
+        (LINES[:-3], 5),
+        (json.dumps(EVENTS, indent=2)[:-60], 37),
+        (json.dumps(EVENTS)[:-1], 1),
     ],
 )
-def test_events_before_a_cut_are_read(text: str, warning: str) -> None:
-    history = read(text)
-    assert len(history) == 2
-    assert warning in history.warnings
+def test_events_before_a_cut_are_read(text: str, line: int) -> None:
+    found = recorded(text)
+    assert len(found.history) == 2
+    assert f"cut-off {line}" in warned(found)
 
 
 EVENT = json.dumps(EVENTS[0])

@@ -12,6 +12,8 @@ from harness.core.operations import Call, Complete, Completion, Event, History, 
 from harness.core.values import freeze
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.histories.jsonl_reader import read_jsonl
+from harness.histories.reading import Recorded
+from tests.evidence import warned
 from tests.pairing import pair
 
 HEADER = '{"format":"quorum-harness-history","version":1,"model":"register","nodes":["n1"]}'
@@ -19,8 +21,12 @@ CALL = '{"index":0,"type":"invoke","process":3,"time":10,"f":"write","key":"k","
 END = '{"index":1,"type":"ok","of":0,"process":3,"time":20,"f":"write"}'
 
 
+def recorded(*lines: str, end: str = "\n") -> Recorded:
+    return read_jsonl(("\n".join([HEADER, *lines]) + end).encode(), "h.jsonl")
+
+
 def read(*lines: str, end: str = "\n") -> History:
-    return read_jsonl(("\n".join([HEADER, *lines]) + end).encode(), "h.jsonl").history
+    return recorded(*lines, end=end).history
 
 
 EVENTS: list[Event] = [
@@ -88,13 +94,13 @@ def test_times_that_go_back_sort_the_events() -> None:
         '{"type":"invoke","process":4,"time":5,"f":"read"}',
         '{"type":"ok","process":4,"time":15}',
     )
-    history = read('{"type":"invoke","process":"a","time":10,"f":"read"}', *other)
-    assert [(item.process, item.start, item.end) for item in history.operations] == [
+    found = recorded('{"type":"invoke","process":"a","time":10,"f":"read"}', *other)
+    assert [(item.process, item.start, item.end) for item in found.history.operations] == [
         (4, 5, 15),
         (5, 10, None),
     ]
-    assert history.timed
-    assert any("go back: events are sorted" in warning for warning in history.warnings)
+    assert found.history.timed
+    assert "one-clock" in warned(found)
 
 
 def test_equal_times_are_used() -> None:
@@ -104,9 +110,9 @@ def test_equal_times_are_used() -> None:
 
 
 def test_a_cut_last_line_is_left_out() -> None:
-    history = read(CALL, END[:30], end="")
-    assert history.operations[0].outcome is Outcome.INFO
-    assert history.warnings == ("line 3 is cut off and was left out",)
+    found = recorded(CALL, END[:30], end="")
+    assert found.history.operations[0].outcome is Outcome.INFO
+    assert warned(found) == ["cut-off 3"]
 
 
 def test_the_last_line_may_have_no_newline() -> None:

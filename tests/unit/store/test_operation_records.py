@@ -11,6 +11,7 @@ from harness.core.operations import History, Outcome
 from harness.histories.formats import read_text
 from harness.histories.reading import Recorded
 from harness.histories.source import Text
+from tests.evidence import warned
 
 
 def recorded(*records: object) -> Recorded:
@@ -97,20 +98,20 @@ def test_numbers_of_functions_are_those_of_porcupine() -> None:
 
 
 def test_events_of_porcupine_are_joined_to_operations() -> None:
-    history = read(
+    found = recorded(
         {"ClientId": 0, "Kind": False, "Value": {"Op": "put", "Key": "x", "Value": "a"}, "Id": 0},
         {"ClientId": 1, "Kind": False, "Value": {"Op": "get", "Key": "x", "Value": ""}, "Id": 1},
         {"ClientId": 1, "Kind": True, "Value": {"Value": "a"}, "Id": 1},
         {"ClientId": 0, "Kind": True, "Value": {"Value": ""}, "Id": 0},
         {"ClientId": 0, "Kind": False, "Value": {"Op": "put", "Key": "x", "Value": "b"}, "Id": 2},
     )
-    assert summary(history) == [
+    assert summary(found.history) == [
         (0, "put a", "ok"),
         (1, "get → a", "ok"),
         (0, "put b", "info"),
     ]
-    assert not history.timed
-    assert not any("nanoseconds" in words for words in history.warnings)
+    assert not found.history.timed
+    assert "time-unit" not in {it.id for it in found.assumptions}
     with pytest.raises(FormatError, match="this return has no call with the Id 7"):
         read({"ClientId": 0, "Kind": True, "Value": 1, "Id": 7})
 
@@ -219,9 +220,9 @@ def test_records_may_have_any_order_and_equal_times() -> None:
 
 def test_operations_of_one_process_may_overlap() -> None:
     write = {"client": 0, "op": "write", "value": 1}
-    history = read(write | {"start": 1, "end": 5}, write | {"start": 2, "end": 3})
-    assert [item.process for item in history.operations] == [0, 1]
-    assert "operations of a process overlap, so it counts as several: 0" in history.warnings
+    found = recorded(write | {"start": 1, "end": 5}, write | {"start": 2, "end": 3})
+    assert [item.process for item in found.history.operations] == [0, 1]
+    assert "overlap 0" in warned(found)
 
 
 def test_an_operation_must_not_end_before_it_starts() -> None:

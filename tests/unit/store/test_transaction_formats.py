@@ -12,6 +12,8 @@ from harness.core.operations import Call, Complete, Completion, History, Invoke,
 from harness.core.values import Value
 from harness.histories.formats import read_history
 from harness.histories.jsonl import Header, HistoryWriter
+from harness.histories.reading import Recorded
+from tests.evidence import warned
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
@@ -21,9 +23,13 @@ def in_own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def read(content: str, format: str = "auto") -> History:
+def recorded(content: str, format: str = "auto") -> Recorded:
     Path("history").write_text(content)
-    return read_history(Path("history"), format).history
+    return read_history(Path("history"), format)
+
+
+def read(content: str, format: str = "auto") -> History:
+    return recorded(content, format).history
 
 
 def answers(history: History) -> list[tuple[int, Value]]:
@@ -64,25 +70,26 @@ def test_all_spellings_give_the_same_steps(content: str) -> None:
 
 
 def test_transactions_without_a_process_are_pairs_of_lines() -> None:
-    history = read(
+    found = recorded(
         """{:type :invoke, :value [[:append :x 1] [:r :y nil]]}
         {:type :fail, :value [[:append :x 1] [:r :y [7]]]}
         {:type :invoke, :value [[:append :x 2]]}
         {:type :info, :error :timeout}
         {:type :invoke, :value [[:append :x 3]]}"""
     )
-    assert answers(history) == [(0, None), (1, None), (2, None)]
-    assert [it.outcome for it in history.operations] == [FAIL, INFO, INFO]
-    assert "no process" in history.warnings[0]
+    assert answers(found.history) == [(0, None), (1, None), (2, None)]
+    assert [it.outcome for it in found.history.operations] == [FAIL, INFO, INFO]
+    assert warned(found)[0] == "no-processes"
 
 
 def test_functions_without_steps_are_left_out() -> None:
-    history = read(
+    found = recorded(
         "[1 :invoke :setup nil] [1 :ok :setup :done]"
         "[1 :invoke :txn [[:append :x 1]]] [1 :ok :txn [[:append :x 1]]]"
     )
-    assert answers(history) == [(1, (("append", ":x", 1),))]
-    assert history.warnings == ("these functions have no steps and are not judged: setup",)
+    assert answers(found.history) == [(1, (("append", ":x", 1),))]
+    assert warned(found) == ["no-steps"]
+    assert found.history.warnings[0].endswith(": setup")
 
 
 def test_closed_predicates() -> None:
@@ -130,17 +137,17 @@ def test_the_own_format_keeps_all_kinds_of_steps() -> None:
 
 @pytest.mark.parametrize("format", ["auto", "awdit"])
 def test_awdit(format: str) -> None:
-    history = read("=====\nw 1 0\n-----\nr 1 0\r\nw 1 4\n---\n=====\n\nr 2 0\nr 3 9", format)
-    assert answers(history) == [
+    found = recorded("=====\nw 1 0\n-----\nr 1 0\r\nw 1 4\n---\n=====\n\nr 2 0\nr 3 9", format)
+    assert answers(found.history) == [
         (0, (("w", 1, 0),)),
         (0, (("r", 1, 0), ("w", 1, 4))),
         (1, (("r", 2, None), ("r", 3, 9))),
     ]
-    assert history.operations[1].call == Call("txn", None, (("r", 1, None), ("w", 1, 4)))
-    times = [(it.index, it.start, it.end) for it in history.operations]
+    assert found.history.operations[1].call == Call("txn", None, (("r", 1, None), ("w", 1, 4)))
+    times = [(it.index, it.start, it.end) for it in found.history.operations]
     assert times == [(2, 0, 3), (4, 1, 4), (9, 2, 5)]
-    assert (history.sessions_only, history.timed) == (True, False)
-    assert history.warnings == ("a read of 0 counts as a read of the initial state, nil",)
+    assert (found.history.sessions_only, found.history.timed) == (True, False)
+    assert warned(found) == ["zero-as-nil 0"]
 
 
 @pytest.mark.parametrize("format", ["auto", "plume"])
