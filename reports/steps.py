@@ -30,23 +30,24 @@ MOST_CALLS_WITHOUT_PROOF = 100
 """If a run has more calls, and no call proves a violation, a story shows only the faults."""
 
 
-def lines(record: RunRecord) -> tuple[str, ...]:
+def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
     """A line with the options, a line for each step, and a line for each violation.
 
-    Operations that are part of a violation are marked with a cross.
+    Violations and their operations are marked with a cross. ``only_marked`` leaves out the rest.
     """
     wrong = {n for result in record.results for it in result.anomalies for n in it.operations}
-    steps = [(it.start, 1, _operation(it, record.plan, wrong)) for it in record.history.operations]
-    steps += [(_began(fault), 0, _fault(fault)) for fault in record.faults]
+    calls = record.history.operations
+    steps = [(it.start, 1, _operation(it, record.plan, wrong), it.index in wrong) for it in calls]
+    steps += [(_began(fault), 0, _fault(fault), False) for fault in record.faults]
     steps.sort(key=lambda step: step[:2])
-    rows = [(f"{number}", *cells) for number, (_, _, cells) in enumerate(steps, 1)]
-    options = [] if record.plan is None else [_options(record.plan)]
+    rows = [(f"{number}", *it[2]) for number, it in enumerate(steps, 1) if it[3] or not only_marked]
+    options = [] if record.plan is None or only_marked else [_options(record.plan)]
     found = [
         f"✕ {item.checker}: {clean(main_sentence(item))}"
         for item in record.results
         if item.verdict is Verdict.INVALID
     ]
-    isolation = isolation_of(record)
+    isolation = None if only_marked else isolation_of(record)
     for proof in isolation.proofs[:1] if isolation else ():
         found += [f"  {it}" for it in proof.lines[1:]]
     return (*options, *columns(rows, right=2), *found)

@@ -251,8 +251,7 @@ def options_line(plan: Plan) -> str:
 
 def runtime_line(plan: Plan) -> str:
     """The second line of a run's output: the runtime, and why it was chosen."""
-    reason = clean(plan.notes[0]) if plan.notes else "as requested"
-    return reason if reason.startswith("runtime") else f"runtime {clean(plan.runtime)}: {reason}"
+    return clean(plan.notes[0] if plan.notes else f"runtime {plan.runtime}: as requested")
 
 
 def split_words(words: str) -> tuple[str, str]:
