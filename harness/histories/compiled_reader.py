@@ -36,6 +36,7 @@ from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import Assumption, Recorded
 from harness.histories.syntax.encodings import ESCAPED_ACCENT
+from harness.histories.syntax.jepsen_log import OPERATION
 from harness.histories.syntax.transaction_steps import is_transaction
 
 if TYPE_CHECKING:
@@ -131,6 +132,8 @@ def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
     ):
         return False
     sample = recording.sample.decode(errors="replace")
+    if syntax == "jepsen-log" and any(it["f"] == "nil" for it in OPERATION.finditer(sample)):
+        return False  # The core takes this name for a missing function.
     return (
         ESCAPED_ACCENT not in recording.sample
         and unicodedata.is_normalized("NFC", f"{sample}\n{recording.special_texts}")

@@ -9,6 +9,7 @@ from harness.checker.diagnosis.cluster import Cluster, Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import ENVELOPE, Rules
 from harness.core.run import RunRecord
+from harness.core.values import freeze
 from harness.traces.shapes import Fields
 
 CHECKSUMS = ("content", "sum")
@@ -32,6 +33,8 @@ class Wire(Rules):
             self._fields[kind] = tuple(it for it in line if it not in ENVELOPE)
         fields = self._fields[kind]
         values = tuple(map(line.get, fields))
+        if list in (types := {*map(type, values)}) or dict in types:
+            values = tuple(map(freeze, values))
         if "to" in line:
             self._sent[node.name, kind][values] = None
             return

@@ -17,8 +17,7 @@ from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
 from harness.runs.plan import plugins
-from harness.runs.plan.conflicts import DETAILS, Conflict, has_own_client
-from harness.runs.plan.hosting import STARTS
+from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
 from harness.runs.terminal import terminal
 from harness.target.adapters.sql.url import without_password
@@ -116,10 +115,12 @@ def overridden(
     target = str(found.get("target"))
     calls = [it for it in ("client", "sql") if found.get(it)]
     is_other = own.get("target") and target != shared.get("target") and not named
-    if is_other and not has_own_client(target) and plugins.is_known_system(target):
+    if is_other and plugins.is_known_system(target):
         for name in (it for it in calls if it not in own):
             raise Conflict.of("target", name, "both give the client")
+    finds_nodes = own.get("compose") or own.get("containers") or own.get("kubernetes")
     replaced = {
+        "nodes": finds_nodes and str(found.get("nodes")).isdecimal(),
         "containers": own.get("compose"),
         "server": own.get("compose") or (own.get("containers") and not found.get("kubernetes")),
         "target": own.get("maelstrom") or (own.keys() & calls and has_own_client(target)),

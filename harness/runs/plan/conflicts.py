@@ -6,6 +6,8 @@ from itertools import combinations
 
 from harness.core.errors import UsageError
 from harness.core.plan import FLAGS, REFERENCE, RunSpec
+from harness.runs.plan.plugins import is_known_system
+from harness.runtime.unmanaged import Unmanaged
 
 DETAILS = {
     "hosts": ("unit", "pid_file", "start_command", "ssh"),
@@ -13,6 +15,8 @@ DETAILS = {
 }
 """The options that name other machines, each with the options that have no meaning without it."""
 
+STARTS = (*DETAILS, "compose", "containers", "server")
+"""Options that provide the nodes of a system."""
 MACHINE_OPTIONS = (*DETAILS, *DETAILS["hosts"], *DETAILS["kubernetes"], "containers")
 """The options that say which machines and which running servers are meant."""
 
@@ -48,7 +52,7 @@ class Conflict(UsageError):
 
 
 def has_own_client(target: str) -> bool:
-    """Whether a value of ``--target`` cannot be meant as a mere name for the user's system."""
+    """Whether a value of ``--target`` is the reference Raft or a file with a target."""
     return target == REFERENCE or target.endswith(".py")
 
 
@@ -68,10 +72,14 @@ def check_options(spec: RunSpec) -> None:
         for name in (it for it in names if it in given and needed not in given):
             words = "{0} needs {1}. Pass {1}, or remove {0}.".format(FLAGS[name], FLAGS[needed])
             raise Conflict(words, name, needed)
-    if "target" in given and has_own_client(spec.target):
+    # The user's own system may be called raft, too.
+    has_servers = given & {*STARTS} or spec.runtime == Unmanaged.name
+    is_name = spec.target == REFERENCE and has_servers
+    if "target" in given and has_own_client(spec.target) and not is_name:
         for name in given & {"client", "sql"}:
             raise Conflict.of("target", name, "both give the client")
-    if spec.maelstrom and "target" in given and spec.target != "maelstrom":
+    is_other = given >= {"target", "maelstrom"} and spec.target != "maelstrom"
+    if is_other and (has_own_client(spec.target) or is_known_system(spec.target)):
         raise Conflict.of("target", "maelstrom", "mean different systems")
     if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")

@@ -9,12 +9,9 @@ from harness.core.errors import UsageError
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.remote import OnOtherMachines
 from harness.runs.plan import plugins
-from harness.runs.plan.conflicts import DETAILS, Conflict, check_options
+from harness.runs.plan.conflicts import STARTS, Conflict, check_options
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.sql.url import Url
-
-STARTS = (*DETAILS, "compose", "containers", "server")
-"""Options that provide the nodes of a system."""
 
 
 class Place(Enum):

@@ -106,6 +106,7 @@ STEPS: list[tuple[list[Line], str]] = [
         "same-state other-index events events",
     ),
     ([*CHANGED], "intact-message"),
+    ([{**it, "kind": "gossip", "seen": ["n3"]} for it in CHANGED], "intact-message"),
     ([config(3, "n2", 0, *NODES), config(47, "n2", 5, "n2"), FIFTH], "one-change"),
     ([apply(50, "n3", 9)], "apply-in-order"),
     ([FIFTH, durable(52, "n2", 5, [[5, 5, 2]], [5])], "append-only"),

@@ -52,6 +52,8 @@ def spec_of(command):
         ("--containers a --target etcd", "LOCAL RUNNING BUILT_IN"),
         ("--maelstrom x --target maelstrom --runtime maelstrom", "LOCAL COMMAND MAELSTROM"),
         ("--sql sqlite:///t.db", "LOCAL UNMANAGED SQL"),
+        ("--maelstrom x --target shop", "LOCAL COMMAND MAELSTROM"),
+        ("--target raft --server ./raft --client c.py", "LOCAL COMMAND CLASS"),
         ("--hosts a", "HOSTS BUILT_IN BUILT_IN"),
         (f"--hosts a --unit x --sql {URL}", "HOSTS RUNNING SQL"),
         ("--kubernetes x.yaml --client c.py", "KUBERNETES MANIFEST CLASS"),
@@ -99,6 +101,8 @@ def test_a_client_in_the_file_does_not_override_the_target(target, capsys):
     [
         ({"server": "x", "client": "c.py"}, {"compose": "x.yml"}, {"client"}),
         ({"server": "x", "kubernetes": "x.yaml"}, {"containers": "a"}, {"server", "kubernetes"}),
+        ({"nodes": 5}, {"compose": "x.yml"}, set()),
+        ({"nodes": "a,b"}, {"compose": "x.yml"}, {"nodes"}),
         ({"target": "etcd"}, {"maelstrom": "x"}, set()),
         ({"target": "raft"}, {"client": "c.py"}, set()),
         ({"target": "shop"}, {"client": "c.py"}, {"target"}),

@@ -193,3 +193,12 @@ def test_python_reads_a_register_whose_value_looks_like_steps(tmp_path):
         '{"process": 0, "type": "ok", "f": "read", "value": [["r", "x", 0]]}\n'
     )
     assert not compare(path)
+
+
+def test_nil_in_a_log_is_not_the_function_of_the_call(tmp_path):
+    path = tmp_path / "history.txt"
+    rows = (
+        f"{it} :invoke :read nil\n{it} :info {f} nil\n" for it, f in enumerate((":read", "nil"))
+    )
+    path.write_text("".join(rows) + "2 :invoke :read nil\n2 :ok :read 1\n")
+    assert not compare(path)
