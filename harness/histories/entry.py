@@ -82,3 +82,15 @@ def process_of(data: object) -> int | str | None:
             return data.removeprefix(":") or None
         case _:
             return None
+
+
+@lru_cache(maxsize=10_000)
+def name_of(data: object) -> str | None:
+    """Converts the name of a function or type to its usual form.
+
+    ``write``, ``:write``, ``Write`` and ``WRITE`` are the same name.
+    """
+    if not isinstance(data, str):
+        return None
+    name = data.strip().removeprefix(":")
+    return (name.lower() if name.isupper() or name.istitle() else name) or None

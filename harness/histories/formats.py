@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, get_args
 
 from harness.core.depth import TOO_DEEP
 from harness.core.errors import FormatError, UsageError
@@ -49,13 +49,8 @@ _READERS: Mapping[str, Callable[[Reading], None]] = {
     "awdit": read_awdit,
     "plume": read_plume,
 }
-_SYNTAX: Mapping[str, Syntax] = {
-    "edn": "edn",
-    "porcupine-kv": "edn",
-    "json": "json",
-    "jepsen-log": "jepsen-log",
-}
-"""The formats of other tools that the compiled core reads, each with its syntax."""
+_SYNTAX: Mapping[str, Syntax] = {it: it for it in get_args(Syntax)} | {"porcupine-kv": "edn"}
+"""The formats that the compiled core reads, each with its syntax."""
 _HEAD_BYTES = 4096
 """The compiled core gets a file only if this much of it shows the syntax."""
 _SHARE_OF_CORE = 0.4

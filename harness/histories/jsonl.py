@@ -68,7 +68,7 @@ class HistoryWriter:
 
     def __init__(self, path: Path, header: Header, *, held: bool = False) -> None:
         self._encoder = msgspec.json.Encoder()
-        self._open: dict[int, Invoke] = {}
+        self._open: dict[int, Line] = {}
         self._file: BinaryIO = path.open("wb", buffering=BUFFER_BYTES if held else 0)
         self._file.write(self._encoder.encode(header) + b"\n")
 
@@ -80,9 +80,8 @@ class HistoryWriter:
                 completed.
         """
         if isinstance(event, Invoke):
-            self._open[event.index] = event
             call = event.call
-            line = Line(
+            line = self._open[event.index] = Line(
                 index=event.index,
                 type="invoke",
                 process=event.process,
@@ -93,20 +92,12 @@ class HistoryWriter:
                 node=event.node,
             )
         else:
-            invoke, completion = self._open.pop(event.of), event.completion
-            line = Line(
-                index=event.index,
-                type=completion.outcome.value,
-                of=event.of,
-                process=invoke.process,
-                time=event.at_ns,
-                f=invoke.call.f,
-                key=_plain(invoke.call.key),
-                value=_plain(completion.value),
-                error=completion.error,
-                node=completion.node or invoke.node,
-                position=completion.position,
-            )
+            # The process, the function and the key stay those of the call.
+            line, completion = self._open.pop(event.of), event.completion
+            line.index, line.of, line.time = event.index, event.of, event.at_ns
+            line.type, line.value = completion.outcome.value, _plain(completion.value)
+            line.error, line.position = completion.error, completion.position
+            line.node = completion.node or line.node
         self._file.write(self._encoder.encode(line) + b"\n")
 
     def close(self) -> None:

@@ -85,10 +85,8 @@ def _converted(raw: bytes, version: int, path: str) -> bytes:
 
 def _decode(raw: memoryview, path: str) -> tuple[list[Line], list[Assumption]]:
     decoder = msgspec.json.Decoder(Line)
-    try:
+    with suppress(*_DECODE_ERRORS):  # The loop below finds the damaged line.
         return decoder.decode_lines(raw), []
-    except _DECODE_ERRORS:
-        pass  # The loop below finds the damaged line.
     lines: list[Line] = []
     rows = bytes(raw).split(b"\n")
     for number, row in enumerate(rows, start=2):

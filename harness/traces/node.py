@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from harness.core.verdict import Disk
@@ -132,6 +132,38 @@ class NodeView:
         log = self.log
         return log.terms[-1] if log.terms else log.term(log.base) or 0, log.last
 
+    def change(self, t: int, line: Fields) -> None:
+        """Applies a line of the node's trace."""
+        match line["e"]:
+            case "commit":
+                self.commit = line["index"]
+            case "apply":
+                self.applied = line["index"]
+            case "durable":
+                self.log.replace_from(line["from"], line["log"], line.get("sums"))
+            case "snapshot":
+                self.log.compact(line["index"], line["term"])
+            case "role":
+                self.role, self.term = role_after(line)
+            case "vote":
+                self.kept_term, self.kept_vote = line["term"], line["vote"]
+            case "config":
+                earlier = (it for it in self.configs if it[0] < line["index"])
+                self.configs = [*earlier, (line["index"], tuple(line["voters"]))]
+            case "boot":
+                self._boot(t, line)
+
+    def _boot(self, t: int, line: Fields) -> None:
+        if self.has_new_disk(line):
+            self.lost.append(self.log)
+            self.emptied = t
+        self.booted, self.started, self.identity = True, t, line.get("identity", 0)
+        self.log = log_at_boot(line)
+        self.role, self.term = role_after(line)
+        self.kept_term, self.kept_vote = line["term"], line["vote"]
+        self.commit = self.applied = self.log.snapshot
+        self.configs = [(line["config"][0], tuple(line["config"][1]))] if "config" in line else []
+
     def has_new_disk(self, boot: Fields) -> bool:
         """Whether the next ``boot`` is on another disk, so that the node may forget everything."""
         return self.booted and boot.get("identity", 0) != self.identity
@@ -157,50 +189,3 @@ def role_after(line: Fields) -> tuple[str, int]:
     """
     role, term = line.get("role") if line["e"] == "role" else None, line.get("term")
     return str(role or "follower"), term if isinstance(term, int) else 0
-
-
-def _boot(node: NodeView, t: int, line: Fields) -> None:
-    if node.has_new_disk(line):
-        node.lost.append(node.log)
-        node.emptied = t
-    node.booted, node.started, node.identity = True, t, line.get("identity", 0)
-    node.log = log_at_boot(line)
-    _role(node, t, line)
-    _vote(node, t, line)
-    node.commit = node.applied = node.log.snapshot
-    node.configs = [(line["config"][0], tuple(line["config"][1]))] if "config" in line else []
-
-
-def _role(node: NodeView, _t: int, line: Fields) -> None:
-    node.role, node.term = role_after(line)
-
-
-def _vote(node: NodeView, _t: int, line: Fields) -> None:
-    node.kept_term, node.kept_vote = line["term"], line["vote"]
-
-
-def _config(node: NodeView, _t: int, line: Fields) -> None:
-    while node.configs and node.configs[-1][0] >= line["index"]:
-        node.configs.pop()
-    node.configs.append((line["index"], tuple(line["voters"])))
-
-
-def _commit(node: NodeView, _t: int, line: Fields) -> None:
-    node.commit = line["index"]
-
-
-def _apply(node: NodeView, _t: int, line: Fields) -> None:
-    node.applied = line["index"]
-
-
-CHANGES: Mapping[str, Callable[[NodeView, int, Fields], None]] = {
-    "boot": _boot,
-    "role": _role,
-    "vote": _vote,
-    "durable": lambda node, _, it: node.log.replace_from(it["from"], it["log"], it.get("sums")),
-    "snapshot": lambda node, _, it: node.log.compact(it["index"], it["term"]),
-    "config": _config,
-    "commit": _commit,
-    "apply": _apply,
-}
-"""How each event changes its node."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from harness.traces.node import CHANGES, NodeView
+from harness.traces.node import NodeView
 from harness.traces.reader import TraceDamage, TraceLine
 from harness.traces.shapes import BETWEEN_NODES, Fields
 
@@ -30,11 +30,9 @@ class Replay(Generic[N]):
     uncertainty_ns: int = 0
     lines: int = 0
     current: str = ""
-    _suspected: deque[tuple[int, Callable[[], bool], Callable[[], None]]] = field(
-        default_factory=deque
-    )
 
     def __post_init__(self) -> None:
+        self._suspected: deque[tuple[int, Callable[[], bool], Callable[[], None]]] = deque()
         self._methods: dict[str, dict[str, list[Callable[[int, N, Fields], None]]]] = {
             when: defaultdict(list) for when in ("sent", "got", "on", "after")
         }
@@ -76,10 +74,9 @@ class Replay(Generic[N]):
                 method(t, node, fields)
         for method in methods["on"][event]:
             method(t, node, fields)
-        if change := CHANGES.get(event):
-            change(node, t, fields)
-            for method in methods["after"][event]:
-                method(t, node, fields)
+        node.change(t, fields)
+        for method in methods["after"][event]:
+            method(t, node, fields)
 
     def voters(self, node: NodeView) -> tuple[str, ...]:
         """The voters according to a node. All nodes vote if its trace has no configuration."""

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.rule import Hint, Rules, Strength, names
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 MOST_TRAITS = 2
@@ -23,8 +22,7 @@ class Ballots(Rules):
     A *trait* is a fact about a request and its receiver that must not matter for the vote.
     """
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._traits: dict[tuple[str, str, bool], dict[str, str]] = {}
         """(voter, candidate, pre-vote) → the traits of the last request, with their sentences."""
         self._granted: defaultdict[bool, set[str]] = defaultdict(set)

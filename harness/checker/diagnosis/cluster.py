@@ -152,8 +152,12 @@ class Cluster(Replay[Node]):
 
     def leadership(self, node: Node) -> Leader | None:
         """The current leadership of a node. None if it does not lead."""
-        leader = self.leaders.get(node.term) if node.role == "leader" else None
-        return leader if leader is not None and leader.node == node.name else None
+        return self.led_by(node.name, node.term) if node.role == "leader" else None
+
+    def led_by(self, name: str, term: int) -> Leader | None:
+        """The leadership of a term. None unless this node has won the term."""
+        leader = self.leaders.get(term)
+        return leader if leader is not None and leader.node == name else None
 
     def on_operator(self, _t: int, node: Node, line: Fields) -> None:
         """Notes an ``operator`` line."""
@@ -183,8 +187,7 @@ class Cluster(Replay[Node]):
         self._note_entries(node, line["from"])
         if node.configs and node.configs[-1][0] >= line["from"]:
             index, voters = node.configs[-1]
-            leader = self.leaders.get(node.log.term(index) or 0)
-            if leader is not None and leader.node == node.name:
+            if leader := self.led_by(node.name, node.log.term(index) or 0):
                 self._note_config(t, (index, voters), leader.term)
 
     def _note_entries(self, node: Node, first: int) -> None:
@@ -214,8 +217,8 @@ class Cluster(Replay[Node]):
 
     def after_commit(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``commit`` line."""
-        leader = self.leaders.get(node.term if node.role == "leader" else line["term"])
-        if leader is None or leader.node != node.name:
+        leader = self.led_by(node.name, node.term if node.role == "leader" else line["term"])
+        if leader is None:
             return
         for index in range(self.top + 1, min(node.commit, node.log.last + MOST_UNSAVED) + 1):
             self.top = index

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.rule import (
     AGREEMENT,
     STEP_NS,
@@ -21,7 +21,6 @@ from harness.checker.diagnosis.rule import (
     Strength,
     typical,
 )
-from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.traces.shapes import Fields
 
@@ -58,8 +57,7 @@ Moment = tuple[str, int]
 class Coincidences(Rules):
     """Notes the rare events of each node, and a sample of its ordinary steps."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._times: defaultdict[str, dict[str, list[int]]] = defaultdict(dict)
         """Node → the id of an event → its times."""
         self._samples: list[Moment] = []

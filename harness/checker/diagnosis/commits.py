@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.quorums import miscounted, share
 from harness.checker.diagnosis.rule import Rules
 from harness.checker.invariants.majority import quorums
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 CONFIRMED, REJECTED, LATE, SENT = "confirmed", "refused", "old-term", "sent"
@@ -18,8 +17,7 @@ CONFIRMED, REJECTED, LATE, SENT = "confirmed", "refused", "old-term", "sent"
 class Commits(Rules):
     """A leader commits only an entry of its own term that a majority has confirmed in this term."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._answers: defaultdict[tuple[str, int, str], dict[str, int]] = defaultdict(dict)
         """(leader, its term, kind of answer) → follower → the highest index in such an answer."""
         self._led: defaultdict[str, list[int]] = defaultdict(list)
@@ -38,8 +36,7 @@ class Commits(Rules):
         """Notes a confirmation."""
         late = line["term"] < node.term
         known = self._answers[node.name, node.term, LATE if late else CONFIRMED]
-        if line["index"] > known.get(line["from"], 0):
-            known[line["from"]] = line["index"]
+        known[line["from"]] = max(line["index"], known.get(line["from"], 0))
 
     def got_append_no(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a rejection."""

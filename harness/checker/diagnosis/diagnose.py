@@ -12,14 +12,13 @@ from harness.checker.diagnosis.coincidences import Coincidences
 from harness.checker.diagnosis.commit_checks import unchecked_commits
 from harness.checker.diagnosis.commits import Commits
 from harness.checker.diagnosis.disks import Disks
-from harness.checker.diagnosis.elections import Elections
+from harness.checker.diagnosis.elections import Elections, PreVotedElections
 from harness.checker.diagnosis.exits import Exits
 from harness.checker.diagnosis.followers import Followers
 from harness.checker.diagnosis.leaders import Leaders
 from harness.checker.diagnosis.members import Members
 from harness.checker.diagnosis.outcomes import Outcomes
 from harness.checker.diagnosis.period import Period
-from harness.checker.diagnosis.pre_votes import PreVotes
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.reads import Reads
 from harness.checker.diagnosis.requests import Requests
@@ -63,9 +62,11 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     events = Coincidences(cluster, record)
     requests, states = Requests(cluster, record), States(cluster, record, events)
     ballots = Ballots(cluster, record)
-    groups = (Wire, Disks, Elections, Leaders, Commits, Followers, Members)
+    is_pre_vote = anomaly.kind == findings.NO_PRE_VOTE
+    elections = PreVotedElections if is_pre_vote else Elections
+    groups = (Wire, Disks, elections, Leaders, Commits, Followers, Members)
     rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests, events]
-    special: Reads | Period | Exits | PreVotes = Reads(cluster, record)
+    special: Reads | Period | Exits = Reads(cluster, record)
     if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
         anomaly, until = crash, crash.at_ns or 0
     if anomaly.kind in STALLS:
@@ -74,8 +75,6 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
         rules.append(ballots)
     elif anomaly.kind in EXITS:
         special = Exits(cluster, record, until, events)
-    elif anomaly.kind == findings.NO_PRE_VOTE:
-        special = PreVotes(cluster, record)
     # The second entry of a write that took effect twice can come after the wrong result.
     end = _last_answer(record, anomaly, until) if isinstance(special, Reads) else until
     complete = replay(record, cluster, [*rules, special], end)
@@ -85,7 +84,7 @@ def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
     violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
     if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
         return events.explain(_with_quorum(first, found))
-    if not complete or violated <= until:
+    if not complete or violated <= until or is_pre_vote:
         return None
     named = [it for it in cluster.nodes if it in anomaly.nodes]
     match special:

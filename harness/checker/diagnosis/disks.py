@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.elections import ballot
 from harness.checker.diagnosis.file_mistakes import losses, whereabouts
 from harness.checker.diagnosis.leaders import failed_transfer
@@ -18,7 +18,6 @@ from harness.checker.explain.disk_faults import (
     fault_words,
 )
 from harness.core.faults import Effect
-from harness.core.run import RunRecord
 from harness.traces.node import SUM, DurableLog, log_at_boot
 from harness.traces.shapes import Fields
 
@@ -29,8 +28,7 @@ class Disks(Rules):
     A crash can come between a save and its line in the trace. So the node may also have newer data.
     """
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._removed: defaultdict[str, set[tuple[int, int]]] = defaultdict(set)
         """Node → the index and term of each entry that it has removed from its log."""
         self._unsynced: dict[str, int] = {}
@@ -62,9 +60,8 @@ class Disks(Rules):
                     self._other_content(node, index, term, known[2])
 
     def _other_content(self, node: Node, index: int, term: int, writer: str) -> None:
-        leader = self.cluster.leaders.get(term)
         did = f"wrote entry {index} of term {term} with another content than {writer} had before."
-        if leader is not None and leader.node == node.name:
+        if leader := self.cluster.led_by(node.name, term):
             self.report(Rule.APPEND_ONLY, did, failed_transfer(leader))
         else:
             self.report(Rule.LOG_MATCHING, did)
@@ -83,7 +80,7 @@ class Disks(Rules):
         if not node.booted:
             return
         log, fault = log_at_boot(line), before_start(self.record, node.name, node.started, t)
-        if line.get("identity", 0) != node.identity:
+        if node.has_new_disk(line):
             self._removed[node.name].clear()
             if log.last and not (fault and destroys(fault)):
                 did = f"started with another identity and a log up to entry {log.last}."

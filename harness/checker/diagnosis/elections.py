@@ -1,22 +1,20 @@
-"""Rules for terms, votes and elections (Ongaro 2014, sections 3.3, 3.4 and 3.6.1)."""
+"""Rules for terms, votes and elections (Ongaro 2014, sections 3.3, 3.4, 3.6.1 and 9.6)."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.quorums import miscounted, share
 from harness.checker.diagnosis.rule import Rules, hint, names
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 
 class Elections(Rules):
     """A node votes once in a term and only for a current log. A leader has a majority."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._saved: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
         """(term, candidate) → the nodes that have saved a vote for it."""
         self._granted: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
@@ -25,6 +23,8 @@ class Elections(Rules):
         """(term, candidate) → why an answer does not count → the senders."""
         self._pre_votes: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
         """(term, candidate) → the sender of each pre-vote for this term."""
+        self._polls: set[tuple[int, str]] = set()
+        """(term, candidate) for each request for pre-votes."""
         self._ends: dict[tuple[int, str], tuple[int, int]] = {}
         """(term, candidate) → the end of its log."""
         self._newer: dict[str, tuple[int, str]] = {}
@@ -170,6 +170,22 @@ class Elections(Rules):
             term, sender = self._newer.pop(node.name)
             did = f"still led term {node.term} after a message of term {term} from {sender}."
             self.report(Rule.STEP_DOWN, did)
+
+
+class PreVotedElections(Elections):
+    """A node also raises its term only if a majority has agreed, or the leader has asked for it."""
+
+    def sent_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks that a pre-vote has succeeded before a request for real votes."""
+        super().sent_vote(_t, node, line)
+        key, voters = (line["term"], node.name), self.cluster.voters(node)
+        granted = {node.name, *self._pre_votes[key]} & {*voters}
+        if line["pre"]:
+            self._polls.add(key)
+        elif not line["transfer"] and 2 * len(granted) <= len(voters):
+            did = f"began term {line['term']} with the pre-votes of {share(granted, voters)}."
+            hints = hint("skipped", key not in self._polls, "It had not asked for pre-votes.")
+            self.report(Rule.PRE_VOTE, did, hints)
 
 
 def ballot(term: int, vote: str | None) -> str:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import Rules, span
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 
@@ -49,8 +48,7 @@ class Follower:
 class Followers(Rules):
     """A follower confirms and commits only the leader's entries, and removes only conflicts."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._of: defaultdict[str, Follower] = defaultdict(Follower)
         self._known: dict[str, int] = {}
         """Node → its commit index before its last start, which it may have saved."""
@@ -97,7 +95,7 @@ class Followers(Rules):
         if node.log.term(index) == term:
             return True
         leaders, own = self.cluster.leaders, self._of[node.name]
-        if term in leaders and leaders[term].node == node.name and index > node.log.last:
+        if self.cluster.led_by(node.name, term) and index > node.log.last:
             return True
         return bool(own.senders) and any(
             index in heard.offered and (it not in leaders or leaders[it].term_at(index) == term)
@@ -117,8 +115,8 @@ class Followers(Rules):
     def on_commit(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a follower."""
         index, term, own = line["index"], line["term"], self._of[node.name]
-        leader, writer = self.cluster.leaders.get(node.term), self.cluster.leaders.get(term)
-        as_leader = writer and writer.node == node.name and self._was_leading(node, index)
+        leader = self.cluster.leaders.get(node.term)
+        as_leader = self.cluster.led_by(node.name, term) and self._was_leading(node, index)
         if node.role == "leader" or as_leader or index <= node.commit:
             return
         theirs, heard = leader and leader.term_at(index), own.terms[node.term]

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from harness.checker.diagnosis.cluster import Cluster, Leader, Node
+from harness.checker.diagnosis.cluster import Leader, Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import Hint, Rules, hint, span
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 
@@ -15,18 +14,17 @@ class Leaders(Rules):
     It may step down before the messages of the same step are written.
     """
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._rounds: dict[int, int] = {}
         """Term → the round of its leader's last append."""
 
     def _leader(self, node: Node, line: Fields) -> Leader | None:
         """The leadership to which a message belongs. Reports the message if there is none."""
-        leader, term = self.cluster.leaders.get(line["term"]), line["term"]
+        term = line["term"]
         if node.role == "leader" and term < node.term:
             self.report(Rule.SEND_OWN_TERM, f"led term {node.term}, but sent term {term}.")
             return None
-        return leader if leader is not None and leader.node == node.name else None
+        return self.cluster.led_by(node.name, term)
 
     def sent_append(self, _t: int, node: Node, line: Fields) -> None:
         """Checks the previous entry and the commit index in an append."""

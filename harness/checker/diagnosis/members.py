@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
-from harness.checker.diagnosis.cluster import Cluster, Config, Node
+from harness.checker.diagnosis.cluster import Config, Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import Rules, hint, names
-from harness.core.run import RunRecord
 from harness.traces.node import DurableLog, log_at_boot
 from harness.traces.shapes import Fields
 
@@ -15,8 +14,7 @@ from harness.traces.shapes import Fields
 class Members(Rules):
     """A node uses the last configuration in its log. A leader makes one safe change at a time."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._changes: dict[str, tuple[Config, Config]] = {}
         """Leader → its configuration before an unsaved change, and the new one."""
         self._wrong: set[str] = set()
@@ -79,7 +77,7 @@ class Members(Rules):
 
     def _compare(self, node: Node, used: Config, log: DurableLog | None, last: int) -> None:
         expected = self._expected(log, last)
-        if expected is None or expected == used or node.name in self._wrong:
+        if expected is None or node.name in self._wrong:
             return
         if (expected[0], {*expected[1]}) == (used[0], {*used[1]}):
             return

@@ -12,7 +12,7 @@ from harness.checker.diagnosis.rule import STEP_NS, Breach, Hint, hint
 from harness.checker.diagnosis.states import States
 from harness.core import findings
 from harness.core.circumstances import culprit_of, end_of, named_by, role_at
-from harness.core.operations import MISMATCH, Operation, Outcome
+from harness.core.operations import MISMATCH, Operation, Outcome, written
 from harness.core.verdict import Anomaly
 
 TWICE = (
@@ -33,8 +33,10 @@ class Outcomes:
         self._culprit = culprit_of(self._record, anomaly)
         named = {it.index for it in self._named}
         begun = [it for it in self._record.history.operations if it.start <= until_ns]
-        self._writes = [it for it in begun if it.call.function.changes]
-        own = (it for it in self._writes if anomaly.key in (None, it.call.key))
+        writes = [it for it in begun if it.call.function.changes]
+        self._known = {it.position for it in writes}
+        """The entries that the answer to a write names."""
+        own = (it for it in writes if anomaly.key in (None, it.call.key))
         self._changes = sorted(own, key=lambda it: (it.index not in named, -it.start))
         """The writes to the anomaly's key. Those that it names come first, then the latest ones."""
         key = self._culprit.call.key if anomaly.key is None and self._culprit else anomaly.key
@@ -70,12 +72,12 @@ class Outcomes:
             for t, node, line in (answers if len(answers) == 1 or not requests.has_sessions else ())
             if line["definite"] and not line["index"]
             for index in requests.indexes.get(content, ())
+            if index not in self._known
         ]
-        positions = {it.position for it in self._writes}
         for write in (it for it in self._changes if it.outcome is Outcome.FAIL):
             is_known = requests.has_sessions or write in self._named
             for t, node, line, index in refusals if is_known else ():
-                own = (node, line["error"]) == (write.node, write.error) and index not in positions
+                own = (node, line["error"]) == (write.node, write.error)
                 commit = self._cluster.commits[index]
                 if own and write.start <= min(t, commit.t) and t <= end_of(write):
                     did = f"{node} refused “{write.words()}” ({write.error}), "
@@ -90,8 +92,8 @@ class Outcomes:
         return hints + requests.way(content, write.node, write.start, end_of(write))
 
     def _stepped_down(self, node: str, term: int, t: int) -> list[Hint]:
-        leader, role = self._cluster.leaders.get(term), role_at(self._record, node, t + STEP_NS)
-        fits = leader and leader.node == node and role and role.role != "leader"
+        role = role_at(self._record, node, t + STEP_NS)
+        fits = self._cluster.led_by(node, term) and role and role.role != "leader"
         return hint(
             "stepped-down", fits, "It had appended it as the leader, and then stepped down."
         )
@@ -138,16 +140,15 @@ class Outcomes:
     def _was_read(self, write: Operation, first: int, second: int) -> bool:
         """Whether the wrong read returned a value that was replaced between its two entries."""
         read = self._culprit
-        if read is None or read.result != _value(write) or (read.position or 0) < second:
+        if read is None or read.result != written(write) or (read.position or 0) < second:
             return False
         return any(first < (it.position or 0) < second for it in self._changes)
 
     def _changed_again(self) -> Iterator[Breach]:
         """A repeated request changed the state, but its client got no answer."""
-        known = {it.position for it in self._writes}
         for indexes in self._requests.indexes.values() if self._requests.has_sessions else ():
             for first, second in pairwise(indexes):
-                if known.isdisjoint(indexes) and self._states.changed_by(second):
+                if self._known.isdisjoint(indexes) and self._states.changed_by(second):
                     yield self._again("a request", first, second)
 
     def _uncommitted(self) -> Iterator[Breach]:
@@ -161,7 +162,7 @@ class Outcomes:
                 it for it in self._changes if it.call.f in kinds and it.start < end_of(read)
             ]
             for value in read.result[-3:] if isinstance(read.result, tuple) else (read.result,):
-                writes = [it for it in possible if _value(it) == value and it.error != MISMATCH]
+                writes = [it for it in possible if written(it) == value and it.error != MISMATCH]
                 if writes and all((it.position or 0) > (read.position or 0) for it in writes):
                     did = f"{read.node} had applied entry {read.position}, and returned the value "
                     did += f"of “{writes[0].words()}”, which is entry {writes[0].position}."
@@ -185,10 +186,8 @@ class Outcomes:
         culprit = self._culprit
         if culprit is None or any(it.position is None for it in self._named):
             return
-        writes = [
-            it for it in self._named if it.index != culprit.index and it.call.function.changes
-        ]
-        before = [it for it in writes if (it.position or 0) <= (culprit.position or 0)]
+        writes = (it for it in self._named if it != culprit and it.call.function.changes)
+        before = any((it.position or 0) <= (culprit.position or 0) for it in writes)
         unknown = any(it.outcome is Outcome.INFO for it in self._changes)
         again = any(self._states.changed_by(it[2]) is not False for it in self._repeated())
         doubts = unknown or again or self._has_stray_entry(culprit)
@@ -202,16 +201,10 @@ class Outcomes:
         """
         if self._requests.has_sessions:
             return False
-        answered, commits = {it.position for it in self._writes}, self._cluster.commits
+        commits = self._cluster.commits
         since = min((it.start for it in self._changes), default=0)
         indexes = (it for some in self._requests.indexes.values() for it in some)
         return any(
-            it not in answered and it <= (culprit.position or 0) and commits[it].t >= since
+            it not in self._known and it <= (culprit.position or 0) and commits[it].t >= since
             for it in indexes
         )
-
-
-def _value(write: Operation) -> object:
-    """The value that a write stores."""
-    value = write.call.value
-    return value[-1] if write.call.f == "cas" and isinstance(value, tuple) else value

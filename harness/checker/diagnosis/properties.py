@@ -29,7 +29,7 @@ class Rule(Enum):
         """The name of the rule in reports and in docs/causes.md."""
         return self.name.lower().replace("_", "-")
 
-    # elections.py, pre_votes.py
+    # elections.py
     ONE_VOTE = VOTE_CHANGED, "A node must keep its vote until the term ends."
     VOTE_ON_REQUEST = VOTE_CHANGED, "A node may vote only for a candidate that asks in this term."
     SAVE_VOTE = VOTE_CHANGED, "A node must save its vote before it sends it."

@@ -5,10 +5,12 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
+from itertools import accumulate
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import Any
 
-from harness.checker.diagnosis.cluster import Cluster, Leader, Node
+from harness.checker.diagnosis.cluster import Leader, Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import MOST, Breach, Hint, Rules, Strength, hint, names
 from harness.core.circumstances import end_of
@@ -21,15 +23,6 @@ Event = tuple[Any, ...]
 """A time, and what happened then."""
 
 
-class Skipped(NamedTuple):
-    """The step that was skipped for a read, and the node that skipped it."""
-
-    rule: Rule
-    node: str
-    evidence: str
-    hints: Sequence[Hint] = ()
-
-
 class Reads(Rules):
     """A read is served from a state that has all entries which clients had seen before it began.
 
@@ -37,8 +30,7 @@ class Reads(Rules):
     traces show which step was skipped.
     """
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._events: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
         """(node, kind of event) → the events, in order."""
 
@@ -96,9 +88,9 @@ class Reads(Rules):
     def explain(self, until_ns: int) -> None:
         """Reports the reads that ended before a time and were served from an old state."""
         for read, seen in old_reads(self.record, until_ns)[-MOST:]:
-            if seen.position in self.cluster.commits:
-                how = f"at entry {read.position}, after a client had seen entry {seen.position}"
-                self._report(read, seen.position, how)
+            if seen in self.cluster.commits:
+                how = f"at entry {read.position}, after a client had seen entry {seen}"
+                self._report(read, seen, how)
 
     def explain_alone(self, read: Operation) -> None:
         """Reports a read that was served without a path to a majority."""
@@ -107,9 +99,9 @@ class Reads(Rules):
     def _report(self, read: Operation, index: int | None, how: str) -> None:
         if why := self._skipped_step(read, index):
             did = f"{read.node} served a read {how}. {why.evidence}"
-            self.keep(Breach(why.rule, end_of(read), why.node, did, why.hints))
+            self.keep(replace(why, t=end_of(read), evidence=did))
 
-    def _skipped_step(self, read: Operation, index: int | None) -> Skipped | None:
+    def _skipped_step(self, read: Operation, index: int | None) -> Breach | None:
         """The step that was skipped for a read. ``index`` is the entry that it lacks, if any."""
         node, error = read.node or "", self.record.uncertainty_ns
         since, until = read.start - error, end_of(read) + error
@@ -120,7 +112,8 @@ class Reads(Rules):
         if led or not self.cluster.has_messages:
             return None
         if not answers:
-            return Skipped(Rule.AWAIT_READ_INDEX, node, "It was a follower, and got no read index.")
+            did = "It was a follower, and got no read index."
+            return Breach(Rule.AWAIT_READ_INDEX, until, node, did)
         asked = {number: t for t, number in self._during(node, "asked", since, until)}
         own = [it for it in answers if it[2] in asked and asked[it[2]] <= it[0]]
         if fitting := [it for it in own if it[3] <= (read.position or 0)]:
@@ -128,13 +121,14 @@ class Reads(Rules):
         earlier = [it for it in answers if it not in own and it[3] <= (read.position or 0)]
         if earlier and not own:
             did = f"It got only the answer to an earlier request, with index {earlier[-1][3]}."
-            return Skipped(Rule.FRESH_READ_INDEX, node, did)
+            return Breach(Rule.FRESH_READ_INDEX, until, node, did)
         if earlier:
             return None  # Both mistakes fit.
         _, leader, _, given = (own or answers)[-1]
-        return Skipped(Rule.AWAIT_READ_INDEX, node, f"{leader} had given it the index {given}.")
+        did = f"{leader} had given it the index {given}."
+        return Breach(Rule.AWAIT_READ_INDEX, until, node, did)
 
-    def _given(self, node: str, answer: Event, index: int | None, since: int) -> Skipped | None:
+    def _given(self, node: str, answer: Event, index: int | None, since: int) -> Breach | None:
         """Why a follower got a read index that was too low."""
         t, name, number, given = answer
         until = t + self.record.uncertainty_ns
@@ -144,14 +138,14 @@ class Reads(Rules):
         )
         if not (arrived and sent):
             did = f"It had used the id {number} again, and got the answer to its first use."
-            return Skipped(Rule.FRESH_READ_INDEX, node, did)
+            return Breach(Rule.FRESH_READ_INDEX, until, node, did)
         did = f"{name} had given it the index {given}."
         if not self._led(name, arrived[0] - 1, sent[0]):
             hints = hint("no-leader", True, f"{name} was not the leader.", Strength.SURE)
-            return Skipped(Rule.READ_QUORUM, name, did, hints)
+            return Breach(Rule.READ_QUORUM, until, name, did, hints)
         terms = [it for it in self.cluster.leaders.values() if it.node == name and it.t <= sent[0]]
         why = self._by_leader(terms[-1], index, arrived[0], sent[0]) if terms else None
-        return why and why._replace(evidence=f"{did} {why.evidence}")
+        return why and replace(why, evidence=f"{did} {why.evidence}")
 
     def _led(self, node: str, since: int, until: int) -> list[int]:
         """The terms that a node has led in a period."""
@@ -160,27 +154,27 @@ class Reads(Rules):
 
     def _by_leader(
         self, leader: Leader, index: int | None, since: int, until: int
-    ) -> Skipped | None:
+    ) -> Breach | None:
         """Why a leader chose a read index below ``index`` for a read between two times."""
         name, hints = leader.node, self._unconfirmed(leader, since, until)
         commit = (self._last(name, "commit", since) or (0, 0))[1]
         did = f"{name} led term {leader.term}, with commit index {commit}."
         if index is None:
-            return Skipped(Rule.READ_QUORUM, name, did, hints) if hints else None
+            return Breach(Rule.READ_QUORUM, until, name, did, hints) if hints else None
         newer = self.cluster.commits[index].leader
         if newer.term > leader.term:
             did += (
                 f" {newer.node} had led term {newer.term} for {show_ms(max(0, until - newer.t))}."
             )
-            return Skipped(Rule.READ_QUORUM, name, did, hints)
+            return Breach(Rule.READ_QUORUM, until, name, did, hints)
         if commit >= index:
-            return Skipped(Rule.FRESH_READ_INDEX, name, did)
+            return Breach(Rule.FRESH_READ_INDEX, until, name, did)
         if newer.term == leader.term or commit > leader.log.last:
             return None
         did += f" Its term began with entry {leader.log.last + 1}."
         if any(it.id == "unconfirmed" for it in hints):
-            return Skipped(Rule.READ_QUORUM, name, did, hints)
-        return Skipped(Rule.READ_OWN_TERM, name, did)
+            return Breach(Rule.READ_QUORUM, until, name, did, hints)
+        return Breach(Rule.READ_OWN_TERM, until, name, did)
 
     def _unconfirmed(self, leader: Leader, since: int, until: int) -> list[Hint]:
         """Hints at what a leader took for the confirmation of a read. Empty if it had one."""
@@ -198,21 +192,15 @@ class Reads(Rules):
         return hints + hint("old-round", old, f"{names(old)} answered only earlier heartbeats.")
 
 
-def old_reads(record: RunRecord, until_ns: int) -> list[tuple[Operation, Operation]]:
-    """Each read with a lower index than an operation that had ended before, and this operation."""
+def old_reads(record: RunRecord, until_ns: int) -> list[tuple[Operation, int]]:
+    """Each read with a lower index than an operation that had ended before, and that index."""
     done = [
         it
         for it in record.history.operations
         if it.outcome is Outcome.OK and it.position is not None and end_of(it) <= until_ns
     ]
-    ends = sorted(done, key=end_of, reverse=True)
-    seen: Operation | None = None
-    found = []
-    for read in sorted((it for it in done if it.call.function.reads), key=lambda it: it.start):
-        while ends and end_of(ends[-1]) < read.start:
-            ended = ends.pop()
-            if seen is None or (ended.position or 0) > (seen.position or 0):
-                seen = ended
-        if seen is not None and (read.position or 0) < (seen.position or 0):
-            found.append((read, seen))
-    return found
+    ends = sorted(done, key=end_of)
+    seen = [*accumulate((it.position or 0 for it in ends), max, initial=0)]
+    reads = sorted((it for it in done if it.call.function.reads), key=lambda it: it.start)
+    pairs = ((it, seen[bisect_left(ends, it.start, key=end_of)]) for it in reads)
+    return [(read, index) for read, index in pairs if (read.position or 0) < index]

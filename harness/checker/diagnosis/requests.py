@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import Hint, Rules, hint, names
-from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 UNANSWERED = "not answered"
@@ -37,8 +36,7 @@ class Requests(Rules):
     Requests are known by their checksums. Only requests with a session are unique.
     """
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self.indexes: defaultdict[str, list[int]] = defaultdict(list)
         """Checksum → the committed entries that have it."""
         self.forwards: defaultdict[str, list[Forward]] = defaultdict(list)

@@ -131,6 +131,10 @@ class Rules:
         self.cluster, self.record = cluster, record
         self.found: dict[str, list[Breach]] = {}
         """The id of a rule → its breaches."""
+        self._start()
+
+    def _start(self) -> None:
+        """Creates the state of a subclass."""
 
     def report(
         self,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from harness.checker.diagnosis.ballots import Ballots
 from harness.checker.diagnosis.cluster import Leader, Node
@@ -48,8 +48,7 @@ def _deposed(period: Period, leader: Leader, elections: int) -> Breach:
         f"won one of {elections} elections. In its term {term}, it sent {sent['append']} appends, "
     )
     did += f"and got answers from {names(answered)}."
-    asked = (it for other in period.cluster.nodes.values() for it in period.sent(other, "vote"))
-    rivals = {it["node"] for it in asked if it["term"] == term + 1 and not it["pre"]}
+    rivals = _candidates(period, period.cluster.nodes.values())[term + 1]
     hints = hint("transfer", sent["transfer"], "It transferred its leadership.")
     hints += hint("gave-up", term in period.gave_up, "It stepped down without a newer term.")
     hints += hint("rival", rivals, f"{names(rivals)} began the next election.", Strength.WEAK)
@@ -59,11 +58,7 @@ def _deposed(period: Period, leader: Leader, elections: int) -> Breach:
 def failed_elections(period: Period, ballots: Ballots) -> Iterator[Breach]:
     """No election succeeds."""
     nodes = period.healthy
-    candidates: defaultdict[int, set[str]] = defaultdict(set)
-    for node in nodes:
-        for line in period.sent(node, "vote"):
-            if not line["pre"]:
-                candidates[line["term"]].add(node.name)
+    candidates = _candidates(period, nodes)
     split = [some for some in candidates.values() if len(some) > 1]
     if len(split) >= max(SEVERAL, AGREEMENT * len(candidates)):
         did = f"a period without a leader began. {len(split)} of its {len(candidates)} terms had "
@@ -81,6 +76,14 @@ def failed_elections(period: Period, ballots: Ballots) -> Iterator[Breach]:
         if not period.sent(node, "vote") and not period.got(node, "append"):
             did = "heard no leader and had a log that can win, but never asked for votes."
             yield period.breach(Rule.CAMPAIGN, node, did, period.last(node, VOTES))
+
+
+def _candidates(period: Period, nodes: Iterable[Node]) -> defaultdict[int, set[str]]:
+    """Term → those of the nodes that have asked for real votes in it."""
+    candidates: defaultdict[int, set[str]] = defaultdict(set)
+    for line in (it for node in nodes for it in period.sent(node, "vote") if not it["pre"]):
+        candidates[line["term"]].add(line["node"])
+    return candidates
 
 
 def _not_newer(nodes: Sequence[Node], candidate: Node) -> set[str]:
@@ -107,8 +110,7 @@ def _obstacles(period: Period, ballots: Ballots, node: Node, asked: list[Fields]
     others = able - granted - {node.name}
     ahead = {it for it in others if cluster.nodes[it].term > node.term}
     hints += hint("newer-term", ahead, f"It never adopted the newer term of {names(ahead)}.")
-    rivals = (period.sent(it, "vote") for it in period.healthy if it is not node)
-    if terms and terms <= {it["term"] for lines in rivals for it in lines if not it["pre"]}:
+    if terms and terms <= {*_candidates(period, (it for it in period.healthy if it is not node))}:
         return hints  # The voters may have voted for another candidate each time.
     refused = others & {it["from"] for it in period.got(node, "vote-no")}
     answers = hint("refused", refused, f"{names(refused)} refused.")

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from itertools import islice
 
-from harness.checker.diagnosis.cluster import Cluster, Node
+from harness.checker.diagnosis.cluster import Node
 from harness.checker.diagnosis.properties import Rule
 from harness.checker.diagnosis.rule import ENVELOPE, Rules
-from harness.core.run import RunRecord
 from harness.core.values import freeze
 from harness.traces.shapes import Fields
 
@@ -20,8 +19,7 @@ RECENT = 50
 class Wire(Rules):
     """A node receives only messages that their sender has sent."""
 
-    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
-        super().__init__(cluster, record)
+    def _start(self) -> None:
         self._sent: defaultdict[tuple[str, str], dict[tuple[object, ...], None]] = defaultdict(dict)
         """(sender, kind) → the values of each message."""
         self._fields: dict[str, tuple[str, ...]] = {}

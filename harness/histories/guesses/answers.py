@@ -231,14 +231,12 @@ def _signs(fields: Fields, f: str) -> Iterator[_Sign]:
         if name not in fields or (status := status_of(data := fields.get(name))) is None:
             continue
         match name, data:
-            case (("exit" | "code"), 0):
-                yield Status.SUCCESS, data
+            case (("exit" | "code"), (0 | 1)):
+                yield Status.ERROR if data else Status.SUCCESS, data
             case "timedout", True:
                 yield Status.ERROR, name
             case "timedout", _:
                 pass  # This is false, or the time limit of the call.
-            case (("exit" | "code"), 1):
-                yield Status.ERROR, data
             case "changed", (False | 0):
                 # A write of the value that is already there may change nothing, too.
                 if f not in (*WITHOUT_ARGUMENT, "delete"):

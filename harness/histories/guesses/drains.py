@@ -8,10 +8,12 @@ from dataclasses import replace
 from itertools import count
 from operator import attrgetter
 
+from harness.core.circumstances import end_of
 from harness.core.columns import by_key
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value
 from harness.histories.entry import Entry
+from harness.histories.guesses.outcomes import unanswered
 from harness.histories.reading import Assumption, Reading
 
 
@@ -73,7 +75,7 @@ def single_dequeues(reading: Reading) -> Iterator[Assumption]:
     if "drain" not in reading.history.called() and (not lists or _holds_lists(operations)):
         return
     numbers = count(max(operation.index for operation in operations) + 1)
-    over = 1 + max(map(_end, operations))
+    over = 1 + max(map(end_of, operations))
     found = [it for queue in by_key(operations).values() for it in _drained(queue, numbers, over)]
     reading.change(operations=sorted(found, key=attrgetter("start", "index")))
     words = "a drain counts as a dequeue of each element, and the last drain as empty"
@@ -99,8 +101,8 @@ def _drained(queue: Sequence[Operation], numbers: Iterator[int], over: int) -> l
     if any(map(_hides_elements, drains)):
         first = replace(min(unseen, key=lambda item: item.start), outcome=Outcome.OK, end=over)
         made += _unreported_dequeues(queue, {item.result for item in out}, first, numbers)
-    last = max((it for it in drains if not _hides_elements(it)), key=_end, default=None)
-    if last and max(map(_end, (last, *out, *unseen))) == _end(last):
+    last = max((it for it in drains if not _hides_elements(it)), key=end_of, default=None)
+    if last and max(map(end_of, (last, *out, *unseen))) == end_of(last):
         made.append(_dequeue(last, next(numbers), None))
     return made
 
@@ -130,8 +132,7 @@ def _unreported_dequeues(
     for item in put:
         element = item.call.value
         if times[element] > 1:
-            unsure = _dequeue(first, next(numbers), None)
-            yield replace(unsure, outcome=Outcome.INFO, end=None)
+            yield unanswered(_dequeue(first, next(numbers), None))
         elif item.outcome is Outcome.OK and element not in seen:
             yield _dequeue(first, next(numbers), element)
 
@@ -139,7 +140,3 @@ def _unreported_dequeues(
 def _dequeue(drain: Operation, index: int, element: Value) -> Operation:
     call = Call("dequeue", drain.call.key)
     return replace(drain, index=index, call=call, result=element)
-
-
-def _end(operation: Operation) -> int:
-    return operation.start if operation.end is None else operation.end

@@ -172,17 +172,14 @@ def _shape(f: str, value: Value) -> str:
         return "nothing" if value is None else "whole"
     if is_transaction(value):
         return "steps"
+    if not _has_key(value, f):
+        return "whole"
     match value:
-        case (None, inner) if f != "cas" or is_pair(inner):
+        case (None, _):
             return "version"
         case (_, None | (None, _)) if f != "cas":
             return "key"
-        case (_, _, _) if f == "cas":
-            return "pair"
-        case (_, inner) if f != "cas" or is_pair(inner):
-            return "pair"
-        case _:
-            return "whole"
+    return "pair"
 
 
 def _has_key(value: Value, f: str) -> TypeGuard[tuple[Value, ...]]:

@@ -84,17 +84,13 @@ def nanoseconds(reading: Reading) -> Iterator[Assumption]:
     numbers = [time for time in times if isinstance(time, int | float)]
     scale, unit = unit_of(numbers)
     for entry, time in zip(reading.events, times, strict=True):
-        match time:
-            case None:
-                instant = None
-            case int() | float() if abs(time) * scale < _MOST_NS:
-                instant = round(time * scale)
-            case str() if not numbers and (instant := _iso(time)) is not None:
-                pass
-            case _:
-                words = "a number" if numbers else "a number or an ISO 8601 text"
-                raise EventError(entry, f"expected {words} as time, found {time!r}"[:200])
-        entry.time = instant
+        if isinstance(time, int | float) and abs(time) * scale < _MOST_NS:
+            entry.time = round(time * scale)
+        elif isinstance(time, str) and not numbers and (instant := _iso(time)) is not None:
+            entry.time = instant
+        elif time is not None:
+            words = "a number" if numbers else "a number or an ISO 8601 text"
+            raise EventError(entry, f"expected {words} as time, found {time!r}"[:200])
     if numbers and reading.history.timed:
         yield unit
 

@@ -11,8 +11,9 @@ import csv
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache
-from itertools import takewhile
+from itertools import islice
 from typing import Any
 
 from harness.core.depth import TOO_DEEP, not_too_deep
@@ -106,16 +107,13 @@ def _header(text: Text, least: int = 3) -> tuple[str, int, Sequence[str]] | None
     ``least`` is the number of necessary columns that the row must have.
     """
     for separator in _SEPARATORS:
-        rows = takewhile(lambda row: row[0] < _TITLE_ROWS, enumerate(_rows(text, separator)))
-        try:
-            for place, (_, row) in rows:
+        with suppress(csv.Error):
+            for place, (_, row) in enumerate(islice(_rows(text, separator), _TITLE_ROWS)):
                 names = [name.strip() for name in row]
                 event = _EVENT & event_fields(names).keys()
                 operation = _OPERATION & operation_fields(names).keys()
                 if max(len(event), len(operation)) >= least:
                     return separator, place, names
-        except csv.Error:
-            continue
     return None
 
 
@@ -189,17 +187,13 @@ def _value(cell: str) -> Any:
         raise _RoundedError(cell)
     if _HEX.fullmatch(cell):
         return cell
-    try:
+    with suppress(ValueError):
         return not_too_deep(json.loads(cell, parse_constant=str))
-    except ValueError:
-        pass
     if cell in ("True", "False", "TRUE", "FALSE"):
         return cell[0] == "T"
     if cell[0] in "[(":
-        try:
+        with suppress(ValueError, TypeError, SyntaxError):  # It may have a set, or bytes.
             return thaw(freeze(not_too_deep(ast.literal_eval(cell))))
-        except (ValueError, TypeError, SyntaxError):  # It may have a set, or bytes.
-            pass
     return cell
 
 

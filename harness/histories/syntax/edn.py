@@ -161,7 +161,7 @@ class Forms:
                 self.cut = len(self._text.content)
         for found in self._tokens:
             if self._values[found[0]] is not _NOTHING:
-                raise self._error(found, f"expected the end, found {found[0][:40]}")
+                raise self._text.error(found.start(), f"expected the end, found {found[0][:40]}")
 
     def _usual(self) -> Iterator[tuple[int, Form]]:
         """The events up to the first one that does not match :data:`_USUAL`.
@@ -205,7 +205,7 @@ class Forms:
                 rest = self._text.content[found.start() :].rstrip()
                 if depth and rest == found[0].rstrip() and "\n" not in rest:
                     break
-                raise self._error(found, error) from None
+                raise self._text.error(found.start(), str(error)) from None
             if discarded:
                 discarded -= 1
                 continue
@@ -218,7 +218,7 @@ class Forms:
     def _nested(self, opened: re.Match[str], depth: int) -> Form:
         """The collection that begins with an opening bracket."""
         if depth > MAX_DEPTH:
-            raise self._error(opened, TOO_DEEP)
+            raise self._text.error(opened.start(), TOO_DEEP)
         items: list[Any] = []
         try:
             items.extend(self._forms(_CLOSES[opened[0]], depth))
@@ -226,7 +226,8 @@ class Forms:
             # If whole events follow inside this bracket, its closing bracket was lost in the middle
             # of the text. Then the text is damaged, not cut off.
             if any(isinstance(item, Record) and item.get(":type") for item in items):
-                raise self._error(opened, f"this {opened[0]} is never closed") from None
+                words = f"this {opened[0]} is never closed"
+                raise self._text.error(opened.start(), words) from None
             self.cut = opened.start()
             raise
         match opened[0]:
@@ -237,9 +238,6 @@ class Forms:
             case _:
                 return tuple(items)
 
-    def _error(self, found: re.Match[str], words: str | ValueError) -> FormatError:
-        return self._text.error(found.start(), str(words))
-
 
 def read_value(words: str) -> Value:
     """Reads a text that has exactly one value, such as a part of a log line.
@@ -248,15 +246,11 @@ def read_value(words: str) -> Value:
         ValueError: the text has no value or several, or is not EDN.
     """
     forms = Forms(Text(f"{{:value {words}\n}}", ""))
-    try:
-        events = [form for _, form in forms]
-    except FormatError:
-        events = []
-    match events:
-        case [{":value": value, **others}] if not others:
-            return value
-        case _:
-            raise ValueError(f"expected one value, found {words[:40]!r}")
+    with suppress(FormatError):
+        match [form for _, form in forms]:
+            case [{":value": value, **others}] if not others:
+                return value
+    raise ValueError(f"expected one value, found {words[:40]!r}")
 
 
 def sets_in(text: Text) -> Iterator[Form]:

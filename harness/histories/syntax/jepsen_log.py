@@ -157,11 +157,13 @@ def _parse_rest(text: Text, at: int, rest: str) -> tuple[Value, Value, int]:
     """
     end = _first_form(rest)
     length = rest.find("\n", end) + 1 or len(rest)
-    value, error = _value(rest[:end]), rest[end:length].strip()
-    if value is None:
-        raise text.error(at, f"expected one value, found {rest.strip()[:40]!r}")
-    word = _value(error or "nil")
-    return value[0], word[0] if word else error, length
+    try:
+        value, error = read_value(rest[:end]), rest[end:length].strip()
+    except ValueError:
+        raise text.error(at, f"expected one value, found {rest.strip()[:40]!r}") from None
+    with suppress(ValueError):  # Then the error is free text.
+        return value, read_value(error or "nil"), length
+    return value, error, length
 
 
 def _first_form(rest: str) -> int:
@@ -174,14 +176,3 @@ def _first_form(rest: str) -> int:
         if depth <= 0 and not tag:
             return found.end()
     return len(rest)
-
-
-def _value(words: str) -> tuple[Value] | None:
-    """The value in a text, as a tuple with one item, because the value may be None.
-
-    None if the text has no value or several.
-    """
-    try:
-        return (read_value(words),)
-    except ValueError:
-        return None

@@ -13,7 +13,7 @@ from json import JSONDecodeError, JSONDecoder
 from typing import Any, TypeAlias
 
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
-from harness.histories.entry import TYPES, Answer, Entry, process_of
+from harness.histories.entry import TYPES, Answer, Entry, name_of, process_of
 from harness.histories.field_names import Fields, other_fields, unusual_fields, version_fields
 from harness.histories.jsonl import frozen
 from harness.histories.reading import CUT_OFF, Reading
@@ -100,7 +100,7 @@ def _read_events(reading: Reading, objects: Iterable[tuple[int, Object]]) -> Non
         entry.value = frozen(value)
         if entry.type == "invoke":
             calls[entry.process] = entry
-        elif _name(event["type"]) in _RETURNS and entry.process in calls:
+        elif name_of(event["type"]) in _RETURNS and entry.process in calls:
             answers.append(_answer(calls[entry.process], entry, event, value))
         reading.events.append(entry)
     reading.answers = answers
@@ -113,7 +113,7 @@ def _entry(
     """An event without its value. None if the object is no event."""
     get = event.get
     try:
-        process, kind, f = process_of(get("process")), _type(get("type")), _name(get("f"))
+        process, kind, f = process_of(get("process")), _type(get("type")), name_of(get("f"))
     except TypeError:  # One of them is a list or an object.
         return None
     if f is None and process is not None:
@@ -138,21 +138,9 @@ def _answer(call: Entry, completion: Entry, event: Object, result: Any) -> Answe
 
 
 @lru_cache(maxsize=10_000)
-def _name(data: object) -> str | None:
-    """Converts the name of a function or type to its usual form.
-
-    ``write``, ``:write``, ``Write`` and ``WRITE`` are the same name.
-    """
-    if not isinstance(data, str):
-        return None
-    name = data.strip().removeprefix(":")
-    return (name.lower() if name.isupper() or name.istitle() else name) or None
-
-
-@lru_cache(maxsize=10_000)
 def _type(data: object) -> str | None:
     """The type of an event: ``invoke`` for ``start``, and ``ok`` for ``end``."""
-    name = _name(data)
+    name = name_of(data)
     return name if name is None else _TYPES.get(name, name)
 
 

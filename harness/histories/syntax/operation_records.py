@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from harness.core.values import freeze
-from harness.histories.entry import Answer, Entry, process_of
+from harness.histories.entry import Answer, Entry, name_of, process_of
 from harness.histories.field_names import Fields
 from harness.histories.reading import Reading
 from harness.histories.source import Text
@@ -58,10 +58,8 @@ def _call(text: Text, at: int, fields: Fields) -> Entry:
         # Porcupine's register has True for a read and False for a write.
         f = CODES.get(1 - f if isinstance(f, bool) else f)
         f = "cas" if f == "append" and "new" in request else f
-    if not isinstance(f, str) or not f or fields.get("start") is None:
+    if not isinstance(f, str) or not (f := name_of(f)) or fields.get("start") is None:
         raise text.error(at, "expected an operation with its function and its start")
-    f = f.removeprefix(":")
-    f = f.lower() if f.isupper() or f.istitle() else f
     return Entry(
         at,
         "" if process is None else process,

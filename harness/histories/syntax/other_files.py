@@ -7,6 +7,7 @@ import re
 
 _SAVE = "Save the table as CSV"
 _UNPACK = "Unpack it, and pass history.edn or another history"
+_DUMP = "Write the events with json.dumps, one per line"
 _BINARY: tuple[tuple[bytes, str, str], ...] = (
     (b"JEPSEN", "Jepsen's binary test.jepsen", "Pass the history.edn beside it"),
     (b"%PDF", "a PDF document", "Pass the history itself"),
@@ -15,10 +16,10 @@ _BINARY: tuple[tuple[bytes, str, str], ...] = (
     (b"PAR1", "a Parquet table", _SAVE),
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive", _UNPACK),
     (b"Rar!", "a RAR archive", _UNPACK),
+    (b"(?s).{257}ustar", "a tar archive", _UNPACK),
+    (rb"\x80[\x02-\x05]|\([dl]p0\n", "a Python pickle", _DUMP),
 )
-"""The first bytes of a file, what it is, and what to do instead."""
-_PICKLE = re.compile(rb"\x80[\x02-\x05]|\([dl]p0\n")
-_TAR = slice(257, 262)
+"""A pattern for the first bytes of a file, what it is, and what to do instead."""
 _WORKBOOKS = ("xl/", "content.xml")
 
 _PRINTED = re.compile(r"[\[(\s]*&?(?:[\w.$]+(?:[\[({]| \{)|\{)\s*(?:'|[A-Za-z_]\w*\s*[:=]|\d+ )")
@@ -29,15 +30,9 @@ _MARKUP = re.compile(r"\s*<(?:!doctype\s+html|html|\?xml|head|body)\b", re.IGNOR
 def describe_binary(raw: bytes) -> str | None:
     """What a binary file is and what to do instead. None if it may be a history."""
     for start, what, advice in _BINARY:
-        if raw.startswith(start):
+        if re.match(start, raw):
             return f"this is {what}. {advice}."
-    if raw.startswith(b"PK\x03\x04"):
-        return _describe_zip(raw)
-    if raw[_TAR] == b"ustar":
-        return f"this is a tar archive. {_UNPACK}."
-    if _PICKLE.match(raw):
-        return "this is a Python pickle. Write the events with json.dumps, one per line."
-    return None
+    return _describe_zip(raw) if raw.startswith(b"PK\x03\x04") else None
 
 
 def _describe_zip(raw: bytes) -> str:

@@ -29,20 +29,11 @@ MAX_LENGTH = 1_000_000
 _LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{MAX_DEPTH}}}""")
 """Matches a key with too many dots. The parser would need quadratic time and memory for it."""
 
+_OF_TARGET = (*STARTS, *chain(*DETAILS.values()), "upgrade", "maelstrom", "nodes", "ready_timeout")
 PLACES = {
+    **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
     "target": ("target.name",),
-    "compose": ("target.compose",),
-    "containers": ("target.containers",),
-    **{
-        name: (f"target.{name}",)
-        for name in (it.replace("_", "-") for it in chain(DETAILS, *DETAILS.values()))
-    },
-    "server": ("target.server",),
-    "upgrade": ("target.upgrade",),
-    "maelstrom": ("target.maelstrom",),
-    "nodes": ("target.nodes",),
     "option": ("target.options",),
-    "ready-timeout": ("target.ready-timeout",),
     "client": ("client.file", "client.program"),
 }
 """Maps each option that is not in the table ``[run]`` to its keys, as ``table.key``."""

@@ -14,7 +14,7 @@ from functools import cache
 from importlib.metadata import EntryPoint
 from pathlib import Path
 from types import ModuleType
-from typing import Any, cast
+from typing import Any
 
 from harness.checker import Model
 from harness.checker.checks.registry import CHECKERS
@@ -29,13 +29,13 @@ from harness.target.adapters.custom.user_client import has_only_transactions, ha
 from harness.workloads.definitions import define_functions
 
 KINDS = {
-    "targets": "target",
-    "workloads": "workload",
-    "nemeses": "nemesis",
-    "runtimes": "runtime",
-    "checkers": "checker",
+    "targets": ("target", "await_ready"),
+    "workloads": ("workload", "final"),
+    "nemeses": ("nemesis", "fault"),
+    "runtimes": ("runtime", "provision"),
+    "checkers": ("checker", "check"),
 }
-"""The groups of entry points, each with its name in the singular."""
+"""The groups of entry points, each with its singular, and a method that only its classes have."""
 
 
 def found(kind: str) -> dict[str, EntryPoint]:
@@ -62,30 +62,19 @@ def load(kind: str, name: str) -> Any:
     """
     if name in PLUGGED[kind]:
         return PLUGGED[kind][name]
-    points = found(kind)
+    points, (what, _) = found(kind), KINDS[kind]
     if name not in points:
         own = CHECKERS if kind == "checkers" else ()
-        raise unknown(KINDS[kind], name, [*own, *points, *PLUGGED[kind]])
+        raise unknown(what, name, [*own, *points, *PLUGGED[kind]])
     try:
         return points[name].load()
     except Exception as error:  # the import runs third-party code
         where = points[name].value
-        raise EnvironmentFailure(
-            f"{KINDS[kind]} {name} cannot be loaded from {where}: {error}"
-        ) from error
+        raise EnvironmentFailure(f"{what} {name} cannot be loaded from {where}: {error}") from error
 
 
 CLIENT_CLASSES: dict[str, type] = {}
 """Client classes that were passed to ``harness.run``, by their names in the plan."""
-
-_METHODS = {
-    "targets": "await_ready",
-    "workloads": "final",
-    "nemeses": "fault",
-    "runtimes": "provision",
-    "checkers": "check",
-}
-"""For each kind, a method that only classes of this kind have."""
 
 
 def plug_in(file: str) -> dict[str, Any]:
@@ -102,7 +91,7 @@ def plug_in(file: str) -> dict[str, Any]:
     models = {it.name: it for it in vars(module).values() if isinstance(it, Model)}
     registry.PLUGGED.update(models)
     for made in _classes_in(module):
-        for kind, method in _METHODS.items():
+        for kind, (_, method) in KINDS.items():
             if hasattr(made, method) and isinstance(getattr(made, "name", None), str):
                 PLUGGED[kind][made.name] = made
                 found[kind] = made
@@ -180,9 +169,9 @@ def client(text: str) -> type | str:
     file, _, name = text.partition(":")
     if text in CLIENT_CLASSES or not names_a_class(text):
         return CLIENT_CLASSES.get(text, text)
-    classes = {it.__name__: it for it in _classes_in(_import(file, "client"))}
+    classes: dict[str, type] = {it.__name__: it for it in _classes_in(_import(file, "client"))}
     if name in classes:
-        return cast(type, classes[name])
+        return classes[name]
     # A client for harness.cluster() may have only methods of its own.
     able = (
         {known: it for known, it in classes.items() if has_operations(it)}
@@ -195,8 +184,7 @@ def client(text: str) -> type | str:
         several = f"The file has several clients. Name one: {file}:{next(iter(able), '')}"
         none = "The file has no client class. A client has methods such as read(key)."
         raise UsageError(f"client {file}: {several if able else none}")
-    made: type = next(iter(able.values()))
-    return made
+    return next(iter(able.values()))
 
 
 def variant_of(name: str) -> tuple[str, str | None]:
