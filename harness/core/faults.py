@@ -84,6 +84,7 @@ class Proof:
 
 
 UNCHECKED = Proof(False, "the run ended before the effect was checked")
+"""Stored runs contain this proof, and are recognised by it. So its words never change."""
 TOO_LATE = Proof(False, "the load ended first", {"too_late": True})
 
 
