@@ -297,11 +297,16 @@ def unpack(packed: bytes, folder: Path) -> None:
     """Replaces ``folder`` by the folder that is packed in ``packed``.
 
     The files are unpacked into a temporary folder, which is renamed to ``folder`` at the end. So
-    ``folder`` is never incomplete.
+    ``folder`` is never incomplete. Symbolic links are left out.
     """
     half = folder.with_name(f".{folder.name}")
     shutil.rmtree(half, ignore_errors=True)
     with tarfile.open(fileobj=io.BytesIO(packed)) as file:
-        file.extractall(half, filter="data")
+        # Before Python 3.11.4, ``extractall`` cannot keep the files inside the folder.
+        for member in (it for it in file if it.isfile() or it.islnk()):
+            path = half / (half / member.name).resolve().relative_to(half.resolve())
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("wb") as copy:
+                shutil.copyfileobj(file.extractfile(member) or io.BytesIO(), copy)
     shutil.rmtree(folder, ignore_errors=True)
     half.rename(folder)

@@ -34,7 +34,8 @@ MADE_BY_READERS = {"warnings"}
 def samples(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """The unpacked samples of a version."""
     with tarfile.open(request.param) as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
+        archive.extractall(tmp_path)
     return tmp_path
 
 

@@ -122,7 +122,8 @@ def test_python_gets_only_the_beginning_of_a_long_list(tmp_path, brackets):
 
 def test_histories_of_runs(tmp_path):
     with tarfile.open(TESTS / "stored" / "1b79867.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
+        archive.extractall(tmp_path)
     paths = sorted(tmp_path.rglob("history.jsonl"))
     assert sum(compare(it, verdicts=False) for it in paths) > len(paths) / 2
 

@@ -5,6 +5,8 @@ Each run must be stored once, and equal failures must be counted together.
 
 from __future__ import annotations
 
+import io
+import tarfile
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -139,3 +141,12 @@ def test_a_packed_folder_replaces_another(tmp_path: Path) -> None:
     unpack(packed, tmp_path / "b")
     assert [path.name for path in (tmp_path / "b").rglob("*")] == ["nodes", "log.txt"]
     assert sorted(path.name for path in tmp_path.iterdir()) == ["a", "b"]
+
+
+def test_no_file_is_unpacked_outside_the_folder(tmp_path: Path) -> None:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as file:
+        file.addfile(tarfile.TarInfo("../outside"))
+    with pytest.raises(ValueError, match="outside"):
+        unpack(packed.getvalue(), tmp_path / "run")
+    assert not (tmp_path / "outside").exists()
