@@ -8,7 +8,7 @@
 //!   with a few configurations. A beam may miss an order, so its result "there is none" counts only
 //!   if it has dropped no configuration (`truncated`).
 
-use crate::groups::{Config, Groups};
+use crate::configs::{Config, Configs};
 use crate::masks::Mask;
 use crate::open_operations::{has_unused, Layout, OpenOperation, OpenOperations};
 use crate::problem::{Context, Next, Problem, Solved, NONE};
@@ -33,28 +33,28 @@ pub fn search(
 ) -> PyResult<Result<Solved, u32>> {
     let layout = Layout::of(problem);
     match layout.words {
-        0 | 1 => beams::<[u64; 1]>(problem, &layout, 1, widths, context),
-        2 => beams::<[u64; 2]>(problem, &layout, 2, widths, context),
-        3 | 4 => beams::<[u64; 4]>(problem, &layout, 4, widths, context),
-        words => beams::<Box<[u64]>>(problem, &layout, words, widths, context),
+        0 | 1 => beams::<[u64; 1]>(problem, &layout, widths, context),
+        2 => beams::<[u64; 2]>(problem, &layout, widths, context),
+        3 | 4 => beams::<[u64; 4]>(problem, &layout, widths, context),
+        _ => beams::<Box<[u64]>>(problem, &layout, widths, context),
     }
 }
 
 fn beams<M: Mask>(
     problem: &Problem,
     layout: &Layout,
-    words: usize,
     widths: &[usize],
     context: &mut Context,
 ) -> PyResult<Result<Solved, u32>> {
     let (mut visited, mut reached) = (0, 0);
     for &width in widths {
-        let mut beam = Antichain::<M>::new(problem, layout, words, width, context)?;
+        context.clock.check_if_due()?;
+        let mut beam = Antichain::<M>::new(problem, layout, width, context);
         let dead = beam.run()?;
         visited += beam.visited;
         let widest = beam.widest;
         let Some(dead) = dead else {
-            let steps = beam.steps.unroll(beam.configs.any_last_step());
+            let steps = beam.steps.unroll(beam.configs.get(0).configs[0].last_step);
             let order = witness::linearization(problem, context, &steps, &layout.ends)?;
             return Ok(Ok(Solved { widest, ..Solved::legal(order, visited) }));
         };
@@ -80,7 +80,6 @@ struct Antichain<'a, M> {
     problem: &'a Problem,
     context: &'a mut Context,
     layout: &'a Layout,
-    words: usize,
     width: usize,
     truncated: bool,
     visited: u64,
@@ -91,9 +90,9 @@ struct Antichain<'a, M> {
     open: OpenOperations<M>,
     /// The configurations. While a return is handled, all that were visited on the way to it. Each
     /// group has the open observers that its state allows.
-    configs: Groups<M>,
+    configs: Configs<M>,
     /// Used in `settle`. Each group has the open observers that its state refuses.
-    settled: Groups<M>,
+    settled: Configs<M>,
     /// Configurations (with their state) in which the returning operation is linearized.
     accepted: Vec<(u32, Config<M>)>,
     /// Configurations (with the index of their group) in which it is not, or not necessarily.
@@ -107,36 +106,33 @@ impl<'a, M: Mask> Antichain<'a, M> {
     fn new(
         problem: &'a Problem,
         layout: &'a Layout,
-        words: usize,
         width: usize,
         context: &'a mut Context,
-    ) -> PyResult<Self> {
-        context.check_if_due()?;
-        let mut configs = Groups::new();
-        let zero = || M::zero(words);
+    ) -> Self {
+        let mut configs = Configs::default();
+        let zero = || M::zero(layout.words);
         let group = configs.add(problem.initial, zero());
         let first = Config { used: zero(), free: zero(), spent: zero(), last_step: NONE };
         configs.get_mut(group).configs.push(first);
-        Ok(Antichain {
+        Antichain {
             problem,
             context,
             layout,
-            words,
             width,
             truncated: false,
             visited: 0,
             widest: 1,
             position: 0,
             slot: 0,
-            open: OpenOperations::new(problem, layout, words),
+            open: OpenOperations::new(problem, layout),
             configs,
-            settled: Groups::new(),
+            settled: Configs::default(),
             accepted: Vec::new(),
             queue: Vec::new(),
             writes: Vec::new(),
             unanswered_writes: Vec::new(),
             steps: Steps::new(),
-        })
+        }
     }
 
     /// Processes all events. Returns the position of the first return that no configuration passes.
@@ -145,7 +141,7 @@ impl<'a, M: Mask> Antichain<'a, M> {
         for (position, event) in problem.events.iter().enumerate() {
             let (operation, position) = (event >> 1, position as u32);
             let cls = problem.classes[operation as usize];
-            self.context.tick(1)?;
+            self.context.clock.tick(1)?;
             if event & 1 == 0 {
                 if problem.returned[operation as usize] {
                     self.open.open(problem, &self.layout.ends, operation, cls);
@@ -170,7 +166,8 @@ impl<'a, M: Mask> Antichain<'a, M> {
                         only.forget(slot);
                         continue;
                     }
-                    self.accept_all();
+                    self.accepted
+                        .extend(self.configs.get_mut(0).configs.drain(..).map(|it| (state, it)));
                     self.settle()?;
                     continue;
                 }
@@ -185,19 +182,9 @@ impl<'a, M: Mask> Antichain<'a, M> {
         Ok(None)
     }
 
-    fn accept_all(&mut self) {
-        self.accepted.clear();
-        for place in 0..self.configs.len() {
-            let group = self.configs.get_mut(place);
-            let state = group.state;
-            self.accepted.extend(group.configs.drain(..).map(|config| (state, config)));
-        }
-    }
-
     /// Collects the configurations in which the returning operation is linearized.
     fn pass(&mut self, observes: bool) -> PyResult<()> {
         let slot = self.slot;
-        self.accepted.clear();
         self.queue.clear();
         for place in 0..self.configs.len() {
             let allowed = self.open.allowed(self.context, self.configs.get(place).state)?;
@@ -205,16 +192,15 @@ impl<'a, M: Mask> Antichain<'a, M> {
             let all = observes && allowed.has(slot);
             group.observers = allowed;
             for config in &group.configs {
-                if all || config.used.has(slot) {
-                    self.accepted.push((group.state, config.clone()));
-                    continue;
-                }
-                if config.free.has(slot) {
-                    // It may count as linearized before an earlier write. The queue also tries the
-                    // steps with which it takes effect now (rule 2).
+                let is_linearized = all || config.used.has(slot);
+                // A free operation may count as linearized before an earlier write. The queue also
+                // tries the steps with which it takes effect now (rule 2).
+                if is_linearized || config.free.has(slot) {
                     self.accepted.push((group.state, config.clone()));
                 }
-                self.queue.push((place, config.clone()));
+                if !is_linearized {
+                    self.queue.push((place, config.clone()));
+                }
             }
         }
         if self.queue.is_empty() {
@@ -223,7 +209,7 @@ impl<'a, M: Mask> Antichain<'a, M> {
         self.open.useful_writes(slot, &mut self.writes, &mut self.unanswered_writes);
         let mut head = 0;
         while head < self.queue.len() {
-            self.context.tick(8)?;
+            self.context.clock.tick(8)?;
             if self.accepted.len() >= self.width
                 || self.queue.len() > self.width.saturating_mul(VISITS_PER_WIDTH)
             {
@@ -261,12 +247,10 @@ impl<'a, M: Mask> Antichain<'a, M> {
                 self.consider(step(one, one.to, true, false))?;
             }
         }
-        let mut place = 0;
-        while let Some(one) = self.open.cas.at(state, place) {
-            let sooner = self.open.cas.get(state).map_or(&[][..], |list| &list[..place]);
-            let first = !has_unused(sooner, one.to, &used);
-            place += 1;
-            if first && !used.has(one.slot) {
+        for place in 0..self.open.cas.list(state).len() {
+            let cas = self.open.cas.list(state);
+            let one = cas[place];
+            if !used.has(one.slot) && !has_unused(&cas[..place], one.to, &used) {
                 self.consider(step(one, one.to, false, true))?;
             }
         }
@@ -282,10 +266,9 @@ impl<'a, M: Mask> Antichain<'a, M> {
             }
             let next = self.context.next(state, one.to)?;
             let required = !total.has(one.slot);
-            let mut number = 0;
-            while let Some(after) = self.context.successor(next, number) {
+            for number in 0.. {
+                let Some(after) = self.context.successor(next, number) else { break };
                 self.consider(step(one, after, false, required))?;
-                number += 1;
             }
         }
         if self.open.unanswered.is_empty() {
@@ -311,11 +294,10 @@ impl<'a, M: Mask> Antichain<'a, M> {
                 self.consider(taken)?;
             }
         }
-        let mut place = 0;
-        while let Some((index, after)) = self.open.unanswered_cas.at(state, place) {
-            place += 1;
+        for place in 0..self.open.unanswered_cas.list(state).len() {
+            let (index, after) = self.open.unanswered_cas.list(state)[place];
             let class = &self.open.unanswered[index];
-            let answered = self.open.cas.get(state).map_or(&[][..], |list| &list[..]);
+            let answered = self.open.cas.list(state);
             if class.left(&config.spent) && !has_unused(answered, after, &config.used) {
                 let taken = step(class.spend(&config.spent), class.cls, after, &config.free, true);
                 self.consider(taken)?;
@@ -329,9 +311,8 @@ impl<'a, M: Mask> Antichain<'a, M> {
             }
             let (cls, spent) = (class.cls, class.spend(&config.spent));
             let next = self.context.next(state, cls)?;
-            let mut number = 0;
-            while let Some(after) = self.context.successor(next, number) {
-                number += 1;
+            for number in 0.. {
+                let Some(after) = self.context.successor(next, number) else { break };
                 // A step that changes nothing is not needed: the operation may never take effect.
                 if after != state && after != self.problem.mute {
                     let taken = step(spent.clone(), cls, after, &config.free, true);
@@ -349,10 +330,7 @@ impl<'a, M: Mask> Antichain<'a, M> {
         let Candidate { after, mut config, operation, required } = candidate;
         let place = match self.configs.find(after) {
             Some(place) => place,
-            None => {
-                let allowed = self.open.allowed(self.context, after)?;
-                self.configs.add(after, allowed)
-            }
+            None => self.configs.add(after, self.open.allowed(self.context, after)?),
         };
         let group = self.configs.get_mut(place);
         let satisfied = config.used.has(self.slot) || group.observers.has(self.slot);
@@ -363,9 +341,8 @@ impl<'a, M: Mask> Antichain<'a, M> {
         if !useful {
             return Ok(());
         }
-        let group = self.configs.get_mut(place);
         let refused = self.open.observers.without(&group.observers);
-        self.context.tick(group.configs.len() as u32 + 4)?;
+        self.context.clock.tick(group.configs.len() + 4)?;
         let guards = &self.open.guards;
         let observers = &self.open.observers;
         if group.configs.iter().any(|one| one.dominates(&config, observers, &refused, guards)) {
@@ -382,16 +359,17 @@ impl<'a, M: Mask> Antichain<'a, M> {
     }
 
     /// Makes the accepted configurations the current ones: frees the slot, removes configurations
-    /// that others dominate (rule 4), and keeps at most `width`.
+    /// that others dominate (rule 4), and keeps at most `width`. Leaves `accepted` empty.
     fn settle(&mut self) -> PyResult<()> {
+        if self.steps.is_long() {
+            self.steps.collect(self.accepted.iter_mut().map(|it| &mut it.1.last_step));
+        }
         if self.accepted.len() == 1 {
-            if let Some((state, mut config)) = self.accepted.pop() {
-                config.forget(self.slot);
-                self.configs.clear();
-                let only = self.configs.add(state, M::zero(self.words));
-                self.configs.get_mut(only).configs.push(config);
-            }
-            self.collect_steps();
+            let (state, mut config) = self.accepted.swap_remove(0);
+            config.forget(self.slot);
+            self.configs.clear();
+            let only = self.configs.add(state, M::zero(self.layout.words));
+            self.configs.get_mut(only).configs.push(config);
             return Ok(());
         }
         self.settled.clear();
@@ -406,7 +384,7 @@ impl<'a, M: Mask> Antichain<'a, M> {
                 }
             };
             let group = self.settled.get_mut(place);
-            self.context.tick(group.configs.len() as u32)?;
+            self.context.clock.tick(group.configs.len())?;
             let refused = &group.observers;
             if group.configs.iter().any(|one| one.dominates(&config, observers, refused, guards)) {
                 continue;
@@ -420,14 +398,6 @@ impl<'a, M: Mask> Antichain<'a, M> {
         }
         self.widest = self.widest.max(self.settled.count());
         std::mem::swap(&mut self.configs, &mut self.settled);
-        self.collect_steps();
         Ok(())
-    }
-
-    /// Removes steps that no configuration needs any more, if there are many steps.
-    fn collect_steps(&mut self) {
-        if self.steps.is_long() {
-            self.steps.collect(self.configs.last_steps_mut());
-        }
     }
 }

@@ -104,12 +104,9 @@ impl<'a> Excerpts<'a> {
             classes: Vec::with_capacity(events.len()),
             returned: Vec::with_capacity(events.len()),
             events: Vec::with_capacity(events.len()),
-            kinds: Vec::new(),
-            at: Vec::new(),
-            to: Vec::new(),
             initial,
             mute: UNSEEN,
-            commutes: false,
+            ..Problem::default()
         };
         for event in events {
             let (operation, cls) = (event >> 1, class(event));

@@ -64,7 +64,7 @@ struct Open<'a> {
 /// A legal order. If the search gives up, the inner error is the position of the latest return
 /// that it has reached, or 0. All operations must be reads, writes or compare-and-set.
 pub fn order(problem: &Problem, context: &mut Context) -> PyResult<Result<Vec<u32>, u32>> {
-    context.tick(problem.events.len() as u32)?;
+    context.clock.tick(problem.events.len())?;
     let (ends, _) = problem.ends();
     let mut reached = 0;
     let Some(steps) = steps(problem, &ends, &mut reached) else { return Ok(Err(reached)) };

@@ -1,11 +1,12 @@
 //! Checks all objects of a history, on several cores.
 
+use crate::clock::{Clock, CHECK_EVERY};
 use crate::history::objects::object_of;
 use crate::history::queries::by_key;
 use crate::history::rows::Rows;
 use crate::history::table::Table;
 use crate::models::{Builtin, Model, Posed};
-use crate::problem::{python_budget, Budget, Context, Solved, CHECK_EVERY};
+use crate::problem::{Context, Solved};
 use crate::{methods, monitors};
 use pyo3::exceptions::{PyIndexError, PyRuntimeError};
 use pyo3::prelude::*;
@@ -32,42 +33,29 @@ impl Order {
     }
 }
 
-/// The result for one object.
-struct Found {
-    /// The rows in a legal order, or else the row that cannot be linearized.
-    proof: Result<Vec<u32>, u32>,
-    /// Whether the object has this violation for every initial state.
-    for_any_initial: bool,
-    visited: u64,
-    widest: usize,
-    search_ns: u64,
-}
+/// The result for one object: a legal order or the row that cannot be linearized, the other fields
+/// of `Solved`, and the nanoseconds of the search.
+type Verdict = (Option<Order>, Option<Rows>, bool, u64, usize, u64);
 
 /// None if the model cannot convert the operations.
-fn one(table: &Table, model: &Model, rows: &[u32], budget: Budget) -> PyResult<Option<Found>> {
+fn one(history: &Rows, model: &Model, rows: &[u32], clock: &Clock) -> PyResult<Option<Verdict>> {
+    let table = &history.table;
     let Some(Posed { problem, rows, idle, transitions, monitor }) = model.pose(table, rows) else {
         return Ok(None);
     };
     let began = Instant::now();
-    let mut context = Context::with(transitions, budget, problem.kinds.len());
-    let solved = match monitor {
+    let mut context = Context::new(transitions, clock.restarted(), &problem);
+    let Solved { order, visited, widest, for_any_initial } = match monitor {
         Some(monitor) => monitors::solve(&problem, &monitor, &mut context)?,
         None => methods::solve(&problem, &mut context, &methods::suitable(&problem))?
             .expect("the last method never gives up"),
     };
-    let proof = match (solved.order, solved.dead) {
-        (Some(mut order), _) => {
-            order.iter_mut().for_each(|it| *it = rows[*it as usize]);
-            Ok(with_idle(table, order, idle))
-        }
-        (None, dead) => {
-            let event = problem.events[dead.expect("there is an order or a dead event") as usize];
-            Err(rows[(event >> 1) as usize])
-        }
-    };
-    let Solved { visited, widest, for_any_initial, .. } = solved;
-    let search_ns = began.elapsed().as_nanos() as u64;
-    Ok(Some(Found { proof, for_any_initial, visited, widest, search_ns }))
+    let row = |operation: u32| rows[operation as usize];
+    let dead = order.as_ref().err().map(|it| row(problem.events[*it as usize] >> 1));
+    let culprit = dead.map(|it| history.with(vec![it]));
+    let order = order.ok().map(|it| with_idle(table, it.into_iter().map(row).collect(), idle));
+    let order = order.map(|it| Order(history.with(it)));
+    Ok(Some((order, culprit, for_any_initial, visited, widest, began.elapsed().as_nanos() as u64)))
 }
 
 /// `harness.checker.search.witness.insert_by_time`.
@@ -87,42 +75,40 @@ fn with_idle(table: &Table, order: Vec<u32>, mut idle: Vec<u32>) -> Vec<u32> {
     all
 }
 
-/// Checks the objects until `check_budget` raises an exception, which is returned as well.
+/// Checks the objects until the clock raises an exception, which is returned as well.
 ///
 /// Only the calling thread calls Python, because only it can handle signals. It stops the others.
 fn all(
-    table: &Table,
+    history: &Rows,
     model: &Model,
     parts: &[Vec<u32>],
-    check_budget: Arc<Py<PyAny>>,
+    clock: &mut Clock,
     first_violation: bool,
-) -> (Vec<OnceLock<Found>>, Option<PyErr>) {
+) -> (Vec<OnceLock<Verdict>>, Option<PyErr>) {
     static CORES: OnceLock<usize> = OnceLock::new();
-    let found: Vec<OnceLock<Found>> = parts.iter().map(|_| OnceLock::new()).collect();
+    let found: Vec<OnceLock<Verdict>> = parts.iter().map(|_| OnceLock::new()).collect();
     let (next, stop) = (AtomicUsize::new(0), Arc::new(AtomicBool::new(false)));
-    let work = |budget: &dyn Fn() -> Budget| -> PyResult<()> {
-        let mut checked = Instant::now();
+    let work = |clock: &mut Clock| -> PyResult<()> {
         loop {
             let place = next.fetch_add(1, Relaxed);
             let Some(rows) = parts.get(place) else { return Ok(()) };
-            if place > 0 && checked.elapsed() > CHECK_EVERY {
-                budget()()?;
-                checked = Instant::now();
+            if place > 0 {
+                clock.check_if_due()?;
             }
-            if let Some(result) = one(table, model, rows, budget())? {
-                if found[place].get_or_init(|| result).proof.is_err() && first_violation {
+            if let Some(result) = one(history, model, rows, clock)? {
+                if found[place].get_or_init(|| result).0.is_none() && first_violation {
                     next.store(parts.len(), Relaxed);
                 }
             }
         }
     };
-    let until_stopped = || -> Budget {
+    let stopped = || PyRuntimeError::new_err(());
+    let until_stopped = || {
         let stop = stop.clone();
-        Box::new(move || if stop.load(Relaxed) { Err(PyRuntimeError::new_err(())) } else { Ok(()) })
+        Clock::new(move || (!stop.load(Relaxed)).then_some(()).ok_or_else(stopped))
     };
-    let of_python = || python_budget(check_budget.clone());
     if parts.len() < 2 || parts.iter().map(Vec::len).sum::<usize>() < PARALLEL_FROM {
-        let error = work(&of_python).err();
+        let error = work(clock).err();
         return (found, error);
     }
     let cores = *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from));
@@ -131,17 +117,17 @@ fn all(
         let (running, ended) = mpsc::channel::<()>();
         for _ in 1..cores.min(parts.len()) {
             let running = running.clone();
-            let (work, until_stopped) = (&work, &until_stopped);
-            let helper = move || drop((work(until_stopped), running));
+            let (work, mut clock) = (&work, until_stopped());
+            let helper = move || drop((work(&mut clock), running));
             // Without further threads, this one does all the work.
             drop(std::thread::Builder::new().spawn_scoped(scope, helper));
         }
         drop(running);
-        let mut result = work(&of_python);
+        let mut result = work(clock);
         while result.is_ok()
             && ended.recv_timeout(CHECK_EVERY) == Err(mpsc::RecvTimeoutError::Timeout)
         {
-            result = of_python()();
+            result = clock.check_if_due();
         }
         stop.store(true, Relaxed);
         result.err()
@@ -149,8 +135,6 @@ fn all(
     (found, error)
 }
 
-/// The order or the culprit, and the other fields of `Found`.
-type Verdict = (Option<Order>, Option<Rows>, bool, u64, usize, u64);
 type Part<'py> = (Bound<'py, PyAny>, Rows, Option<Verdict>);
 
 /// Checks each key of a history. Returns the key, its rows and its verdict, and the exception that
@@ -171,24 +155,17 @@ pub fn judge<'py>(
     let Some(model) = Model::new(builtin, table).filter(|it| it.knows(table, &rows.rows)) else {
         return Ok(None);
     };
-    let check_budget = Arc::new(check_budget);
+    let mut clock = Clock::of_python(check_budget);
     let (parts, (found, error)) = py.detach(|| {
         let parts = by_key(table, &rows.rows);
-        let found = all(table, &model, &parts, check_budget.clone(), first_violation);
+        let found = all(rows, &model, &parts, &mut clock, first_violation);
         (parts, found)
     });
-    let verdict = |it: Found| -> Verdict {
-        let (order, culprit) = match it.proof {
-            Ok(order) => (Some(Order(rows.with(order))), None),
-            Err(row) => (None, Some(rows.with(vec![row]))),
-        };
-        (order, culprit, it.for_any_initial, it.visited, it.widest, it.search_ns)
-    };
-    let part = |(part, found): (Vec<u32>, OnceLock<Found>)| {
+    let part = |(part, found): (Vec<u32>, OnceLock<Verdict>)| {
         let key = object_of(py, &table.values, table.key[part[0] as usize])?;
-        Ok((key, rows.with(part), found.into_inner().map(verdict)))
+        Ok((key, rows.with(part), found.into_inner()))
     };
-    let is_violated = |it: &OnceLock<Found>| it.get().is_some_and(|it| it.proof.is_err());
+    let is_violated = |it: &OnceLock<Verdict>| it.get().is_some_and(|it| it.0.is_none());
     let only = found.iter().position(|it| first_violation && is_violated(it));
     let (first, count) = only.map_or((0, parts.len()), |it| (it, 1));
     let parts = parts.into_iter().zip(found).skip(first).take(count);

@@ -1,6 +1,8 @@
 //! `quorum_harness_native`: reads histories, and checks their consistency and isolation.
 
 mod antichain;
+mod clock;
+mod configs;
 mod excerpts;
 mod greedy;
 mod groups;
@@ -24,8 +26,9 @@ mod windows;
 mod witness;
 mod zones;
 
+use crate::clock::Clock;
 use crate::methods::Method;
-use crate::problem::{Context, Kind, Problem, NONE};
+use crate::problem::{python_transitions, Context, Kind, Problem, Transitions, NONE};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
@@ -33,9 +36,9 @@ use pyo3::prelude::*;
 /// number.
 const INTERFACE: u32 = 17;
 
-/// Copies the numbers of a `harness.checker.search.problem.Problem`. Returns a ValueError if they
-/// are not consistent.
-fn copy_problem(problem: &Bound<'_, PyAny>) -> PyResult<Problem> {
+/// Copies the numbers of a `harness.checker.search.problem.Problem`, and gets its transitions.
+/// Returns a ValueError if the numbers are not consistent.
+fn copy_problem(problem: &Bound<'_, PyAny>) -> PyResult<(Problem, Transitions)> {
     let states = |name: &str| -> PyResult<Vec<u32>> {
         let states: Vec<i64> = problem.getattr(name)?.extract()?;
         states.into_iter().map(state).collect()
@@ -55,7 +58,7 @@ fn copy_problem(problem: &Bound<'_, PyAny>) -> PyResult<Problem> {
     };
     match copy.inconsistency() {
         Some(reason) => Err(PyValueError::new_err(reason)),
-        None => Ok(copy),
+        None => Ok((copy, python_transitions(problem.getattr("table")?.getattr("next")?.unbind()))),
     }
 }
 
@@ -83,8 +86,7 @@ fn search(
     check_budget: Py<PyAny>,
     only: Option<&str>,
 ) -> PyResult<Solution> {
-    let next = problem.getattr("table")?.getattr("next")?.unbind();
-    let problem = copy_problem(problem)?;
+    let (problem, transitions) = copy_problem(problem)?;
     let methods = match only {
         None => methods::suitable(&problem),
         Some("antichain") => vec![methods::ANTICHAIN],
@@ -94,9 +96,11 @@ fn search(
         Some("zones") => vec![Method::Zones],
         Some(_) => return Err(PyValueError::new_err("unknown method")),
     };
-    let mut context = Context::new(next, check_budget, problem.kinds.len());
+    let mut context = Context::new(transitions, Clock::of_python(check_budget), &problem);
     let solved = py.detach(|| methods::solve(&problem, &mut context, &methods))?;
-    Ok(solved.map_or((None, None, 0, 0), |it| (it.order, it.dead, it.visited, it.widest)))
+    let Some(solved) = solved else { return Ok((None, None, 0, 0)) };
+    let dead = solved.order.as_ref().err().copied();
+    Ok((solved.order.ok(), dead, solved.visited, solved.widest))
 }
 
 #[pymodule]

@@ -62,7 +62,7 @@ pub fn prove(
     }
     let excerpt = excerpts.make(&chosen, initial).problem;
     let proven = refute::refuted(&excerpt, context)?.is_some()
-        || antichain::search(&excerpt, &[width], context)?.is_ok_and(|it| it.dead.is_some());
+        || antichain::search(&excerpt, &[width], context)?.is_ok_and(|it| it.order.is_err());
     let violation = Solved::violation(dead, whole.classes.len() as u64);
     Ok(proven.then_some(Solved { for_any_initial: anchor.is_some(), ..violation }))
 }

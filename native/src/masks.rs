@@ -1,35 +1,33 @@
 //! Bit masks of any width. They hold one bit for each open operation, or several packed counts.
 
 /// A mask with a fixed or a dynamic number of words. Both operands of a method must have the same.
-pub trait Mask: Clone + Send {
+pub trait Mask: Clone + Default + Send + AsRef<[u64]> + AsMut<[u64]> {
     fn zero(words: usize) -> Self;
-    fn words(&self) -> &[u64];
-    fn words_mut(&mut self) -> &mut [u64];
 
     #[inline(always)]
     fn has(&self, bit: u32) -> bool {
-        self.words()[(bit >> 6) as usize] >> (bit & 63) & 1 != 0
+        self.as_ref()[(bit >> 6) as usize] >> (bit & 63) & 1 != 0
     }
 
     #[inline(always)]
     fn set(&mut self, bit: u32) {
-        self.words_mut()[(bit >> 6) as usize] |= 1 << (bit & 63);
+        self.as_mut()[(bit >> 6) as usize] |= 1 << (bit & 63);
     }
 
     #[inline(always)]
     fn unset(&mut self, bit: u32) {
-        self.words_mut()[(bit >> 6) as usize] &= !(1 << (bit & 63));
+        self.as_mut()[(bit >> 6) as usize] &= !(1 << (bit & 63));
     }
 
     #[inline(always)]
     fn is_zero(&self) -> bool {
-        self.words().iter().all(|word| *word == 0)
+        self.as_ref().iter().all(|word| *word == 0)
     }
 
     /// `self |= other`
     #[inline(always)]
     fn join(&mut self, other: &Self) {
-        for (word, other) in self.words_mut().iter_mut().zip(other.words()) {
+        for (word, other) in self.as_mut().iter_mut().zip(other.as_ref()) {
             *word |= other;
         }
     }
@@ -38,7 +36,7 @@ pub trait Mask: Clone + Send {
     #[inline(always)]
     fn without(&self, other: &Self) -> Self {
         let mut result = self.clone();
-        for (word, other) in result.words_mut().iter_mut().zip(other.words()) {
+        for (word, other) in result.as_mut().iter_mut().zip(other.as_ref()) {
             *word &= !other;
         }
         result
@@ -47,39 +45,24 @@ pub trait Mask: Clone + Send {
     /// `self & !other != 0`: whether `self` is not a subset of `other`.
     #[inline(always)]
     fn exceeds(&self, other: &Self) -> bool {
-        let pairs = self.words().iter().zip(other.words());
+        let pairs = self.as_ref().iter().zip(other.as_ref());
         pairs.fold(0, |rest, (word, other)| rest | word & !other) != 0
     }
 }
 
-impl<const N: usize> Mask for [u64; N] {
+impl<const N: usize> Mask for [u64; N]
+where
+    Self: Default,
+{
     #[inline(always)]
     fn zero(words: usize) -> Self {
         debug_assert!(words <= N);
         [0; N]
-    }
-
-    #[inline(always)]
-    fn words(&self) -> &[u64] {
-        self
-    }
-
-    #[inline(always)]
-    fn words_mut(&mut self) -> &mut [u64] {
-        self
     }
 }
 
 impl Mask for Box<[u64]> {
     fn zero(words: usize) -> Self {
         vec![0; words].into_boxed_slice()
-    }
-
-    fn words(&self) -> &[u64] {
-        self
-    }
-
-    fn words_mut(&mut self) -> &mut [u64] {
-        self
     }
 }

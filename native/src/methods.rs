@@ -116,7 +116,7 @@ pub fn solve(
             Walk(patience) => wgl::walk(problem, context, patience)?,
             Zones => match zones::decide(problem, context)? {
                 // A local proof also shows that the initial state does not matter.
-                Some(solved @ Solved { dead: Some(dead), .. }) if problem.classes.len() >= LONG => {
+                Some(solved @ Solved { order: Err(dead), .. }) if problem.classes.len() >= LONG => {
                     local_proof::prove(&mut Excerpts::of(problem), dead, 64, 16, context)?
                         .or(Some(solved))
                 }
@@ -127,7 +127,7 @@ pub fn solve(
                 let methods = [Beams(0, 1), Walk(patience), Beams(1, 2)];
                 let before = solve(&problem.before(dead), context, &methods)?;
                 let visited = before.as_ref().map_or(0, |before| before.visited);
-                let earlier = before.and_then(|before| before.dead);
+                let earlier = before.and_then(|before| before.order.err());
                 Some(Solved::violation(earlier.unwrap_or(dead), visited))
             }
         };

@@ -1,4 +1,4 @@
-//! A map whose keys are the numbers of values or states.
+//! Maps whose keys are the numbers of values or states.
 
 use rustc_hash::FxHashMap;
 
@@ -50,4 +50,33 @@ impl<T: Copy> NumberMap<T> {
 #[inline]
 fn split(key: u32) -> (usize, usize) {
     ((key >> 31) as usize, (key & u32::MAX >> 1) as usize)
+}
+
+/// A map whose keys are states. States are small numbers, so it is a vector.
+#[derive(Default)]
+pub struct ByState<T>(pub Vec<T>);
+
+impl<T: Default> ByState<T> {
+    #[inline(always)]
+    pub fn get(&self, state: u32) -> Option<&T> {
+        self.0.get(state as usize)
+    }
+
+    /// The value for a state, which is created if necessary.
+    #[inline(always)]
+    pub fn entry(&mut self, state: u32) -> &mut T {
+        let place = state as usize;
+        if self.0.len() <= place {
+            self.0.resize_with(place + 1, T::default);
+        }
+        &mut self.0[place]
+    }
+}
+
+impl<T> ByState<Vec<T>> {
+    /// The list of a state.
+    #[inline(always)]
+    pub fn list(&self, state: u32) -> &[T] {
+        self.get(state).map_or(&[], Vec::as_slice)
+    }
 }

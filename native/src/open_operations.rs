@@ -6,6 +6,7 @@
 //! counts of all classes are packed into one mask, in which each class has a field of several bits.
 
 use crate::masks::Mask;
+use crate::number_map::ByState;
 use crate::problem::{Context, Kind, Next, Problem, NONE};
 use pyo3::PyResult;
 
@@ -36,7 +37,7 @@ impl UnansweredClass {
     /// Whether a configuration has an operation of the class left. `spent` is its packed counts.
     #[inline(always)]
     pub fn left<M: Mask>(&self, spent: &M) -> bool {
-        let count = spent.words()[self.word] >> self.shift & ((1 << (self.bits - 1)) - 1);
+        let count = spent.as_ref()[self.word] >> self.shift & ((1 << (self.bits - 1)) - 1);
         count < self.called
     }
 
@@ -44,7 +45,7 @@ impl UnansweredClass {
     #[inline(always)]
     pub fn spend<M: Mask>(&self, spent: &M) -> M {
         let mut spent = spent.clone();
-        spent.words_mut()[self.word] += 1 << self.shift;
+        spent.as_mut()[self.word] += 1 << self.shift;
         spent
     }
 }
@@ -53,8 +54,6 @@ impl UnansweredClass {
 pub struct Layout {
     /// The result of `Problem::ends`.
     pub ends: Vec<u32>,
-    /// All states that the kinds of the classes refer to are smaller than this.
-    states: usize,
     /// The classes whose unanswered operations are counted, before the first call.
     unanswered: Vec<UnansweredClass>,
     /// Class → its index in `unanswered`, or `NONE`.
@@ -89,10 +88,9 @@ impl Layout {
             *class = UnansweredClass { cls: class.cls, called: 0, word, shift, bits };
             shift += bits;
         }
-        let states = problem.states();
         let (ends, most_open) = problem.ends();
         let words = most_open.div_ceil(64).max(word + 1);
-        Layout { ends, states, unanswered, unanswered_index, slots: most_open as u32, words }
+        Layout { ends, unanswered, unanswered_index, slots: most_open as u32, words }
     }
 }
 
@@ -105,58 +103,21 @@ fn is_counted(problem: &Problem, cls: u32) -> bool {
     }
 }
 
-/// A map whose keys are states. States are small numbers, so it is a vector.
-pub struct ByState<T>(Vec<T>);
-
-/// Memory for more states is allocated only when it is needed, because one beam sees few of them.
-const INITIAL_STATES: usize = 64;
-
-impl<T: Default> ByState<T> {
-    pub fn new(states: usize) -> Self {
-        ByState(Vec::with_capacity(states.min(INITIAL_STATES)))
-    }
-
-    #[inline(always)]
-    pub fn get(&self, state: u32) -> Option<&T> {
-        self.0.get(state as usize)
-    }
-
-    /// The value for a state, which is created if necessary.
-    #[inline(always)]
-    pub fn entry(&mut self, state: u32) -> &mut T {
-        let place = state as usize;
-        if self.0.len() <= place {
-            self.0.resize_with(place + 1, T::default);
-        }
-        &mut self.0[place]
-    }
-}
-
-impl<T: Copy> ByState<Vec<T>> {
-    /// The item at a place in the list of a state. None after its end.
-    #[inline(always)]
-    pub fn at(&self, state: u32, place: usize) -> Option<T> {
-        self.0.get(state as usize)?.get(place).copied()
-    }
-}
-
 /// The slots of open operations that a state allows without being changed by them.
+#[derive(Default)]
 pub struct Reads<M> {
     words: usize,
     /// State → the operations that are allowed only there.
     pub at: ByState<Option<M>>,
     /// State → the operations that are allowed everywhere else: those of kind `ReadOther`.
     not_at: ByState<Option<M>>,
-    /// All operations in `not_at`, and their number.
+    /// All operations in `not_at`.
     others: M,
-    pub others_count: usize,
 }
 
 impl<M: Mask> Reads<M> {
-    /// `states` is how many states are expected.
-    pub fn new(words: usize, states: usize) -> Self {
-        let (at, not_at) = (ByState::new(states), ByState::new(0));
-        Reads { words, at, not_at, others: M::zero(words), others_count: 0 }
+    pub fn new(words: usize) -> Self {
+        Reads { words, others: M::zero(words), ..Reads::default() }
     }
 
     #[inline]
@@ -164,7 +125,6 @@ impl<M: Mask> Reads<M> {
         let mut masks = &mut self.at;
         if kind == Kind::ReadOther {
             self.others.set(slot);
-            self.others_count += 1;
             masks = &mut self.not_at;
         }
         masks.entry(state).get_or_insert_with(|| M::zero(self.words)).set(slot);
@@ -175,16 +135,11 @@ impl<M: Mask> Reads<M> {
         let mut masks = &mut self.at;
         if kind == Kind::ReadOther {
             self.others.unset(slot);
-            self.others_count -= 1;
             masks = &mut self.not_at;
         }
         let found = masks.entry(state);
-        if let Some(mask) = found {
-            mask.unset(slot);
-            if mask.is_zero() {
-                *found = None;
-            }
-        }
+        found.iter_mut().for_each(|mask| mask.unset(slot));
+        found.take_if(|mask| mask.is_zero());
     }
 
     /// The operations that a state allows.
@@ -194,7 +149,7 @@ impl<M: Mask> Reads<M> {
             Some(Some(mask)) => mask.clone(),
             _ => M::zero(self.words),
         };
-        if self.others_count > 0 {
+        if !self.others.is_zero() {
             match self.not_at.get(state) {
                 Some(Some(refused)) => allowed.join(&self.others.without(refused)),
                 _ => allowed.join(&self.others),
@@ -205,6 +160,7 @@ impl<M: Mask> Reads<M> {
 }
 
 /// The open operations, sorted by what they can do.
+#[derive(Default)]
 pub struct OpenOperations<M> {
     free_slots: Vec<u32>,
     slot_of: Vec<u32>,
@@ -235,28 +191,21 @@ pub struct OpenOperations<M> {
 }
 
 impl<M: Mask> OpenOperations<M> {
-    pub fn new(problem: &Problem, layout: &Layout, words: usize) -> Self {
-        let zero = || M::zero(words);
+    pub fn new(problem: &Problem, layout: &Layout) -> Self {
+        let zero = || M::zero(layout.words);
         let mut guards = zero();
         for class in &layout.unanswered {
-            guards.words_mut()[class.word] |= 1 << (class.shift + class.bits - 1);
+            guards.as_mut()[class.word] |= 1 << (class.shift + class.bits - 1);
         }
         OpenOperations {
             free_slots: (0..layout.slots).rev().collect(),
             slot_of: vec![0; problem.classes.len()],
             observers: zero(),
             total: zero(),
-            reads: Reads::new(words, layout.states),
-            queries: Vec::new(),
-            writes: Vec::new(),
-            cas: ByState::new(0),
-            cas_count: 0,
-            by_table: Vec::new(),
+            reads: Reads::new(layout.words),
             unanswered: layout.unanswered.clone(),
             guards,
-            unanswered_writes: Vec::new(),
-            unanswered_cas: ByState::new(0),
-            unanswered_by_table: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -273,26 +222,26 @@ impl<M: Mask> OpenOperations<M> {
         let kind = problem.kinds[cls as usize];
         if kind.observes() {
             self.observers.set(slot);
+        } else if matches!(kind, Kind::Write | Kind::Update) {
+            self.total.set(slot);
         }
+        self.cas_count += usize::from(kind == Kind::Cas);
+        let Some(list) = self.list_for(kind, at) else { return self.reads.add(kind, at, slot) };
+        let to = if matches!(kind, Kind::Write | Kind::Cas) { to } else { cls };
+        let end = ends[operation as usize];
+        let place = list.partition_point(|other| ends[other.operation as usize] <= end);
+        list.insert(place, OpenOperation { slot, to, operation });
+    }
+
+    /// The list for operations of a kind. None for those in `reads`.
+    #[inline(always)]
+    fn list_for(&mut self, kind: Kind, at: u32) -> Option<&mut Vec<OpenOperation>> {
         match kind {
-            Kind::Read | Kind::ReadOther => self.reads.add(kind, at, slot),
-            Kind::Idle | Kind::Query => {
-                self.queries.push(OpenOperation { slot, to: cls, operation });
-            }
-            Kind::Write => {
-                self.total.set(slot);
-                insert(&mut self.writes, ends, OpenOperation { slot, to, operation });
-            }
-            Kind::Cas => {
-                insert(self.cas.entry(at), ends, OpenOperation { slot, to, operation });
-                self.cas_count += 1;
-            }
-            Kind::Update | Kind::Other => {
-                if kind == Kind::Update {
-                    self.total.set(slot);
-                }
-                insert(&mut self.by_table, ends, OpenOperation { slot, to: cls, operation });
-            }
+            Kind::Read | Kind::ReadOther => None,
+            Kind::Idle | Kind::Query => Some(&mut self.queries),
+            Kind::Write => Some(&mut self.writes),
+            Kind::Cas => Some(self.cas.entry(at)),
+            Kind::Update | Kind::Other => Some(&mut self.by_table),
         }
     }
 
@@ -303,16 +252,9 @@ impl<M: Mask> OpenOperations<M> {
         self.observers.unset(slot);
         self.total.unset(slot);
         let (at, kind) = (problem.at[cls as usize], problem.kinds[cls as usize]);
-        match kind {
-            Kind::Read | Kind::ReadOther => self.reads.remove(kind, at, slot),
-            Kind::Idle | Kind::Query => remove(&mut self.queries, slot),
-            Kind::Write => remove(&mut self.writes, slot),
-            Kind::Cas => {
-                remove(self.cas.entry(at), slot);
-                self.cas_count -= 1;
-            }
-            Kind::Update | Kind::Other => remove(&mut self.by_table, slot),
-        }
+        self.cas_count -= usize::from(kind == Kind::Cas);
+        let Some(list) = self.list_for(kind, at) else { return self.reads.remove(kind, at, slot) };
+        list.remove(list.iter().position(|one| one.slot == slot).expect("the operation is open"));
     }
 
     /// Counts the call of an unanswered operation (rule 3).
@@ -352,15 +294,15 @@ impl<M: Mask> OpenOperations<M> {
         writes: &mut Vec<OpenOperation>,
         unanswered: &mut Vec<(usize, u32)>,
     ) {
-        let any_state = self.reads.others_count > 0
+        let any_state = !self.reads.others.is_zero()
             || !(self.queries.is_empty()
                 && self.by_table.is_empty()
                 && self.unanswered_by_table.is_empty());
         let is_wanted = |state: &u32| {
             any_state
                 || self.reads.at.get(*state).is_some_and(Option::is_some)
-                || self.cas.get(*state).is_some_and(|list| !list.is_empty())
-                || self.unanswered_cas.get(*state).is_some_and(|list| !list.is_empty())
+                || !self.cas.list(*state).is_empty()
+                || !self.unanswered_cas.list(*state).is_empty()
         };
         writes.clear();
         writes.extend(self.writes.iter().filter(|one| one.slot == slot || is_wanted(&one.to)));
@@ -380,13 +322,10 @@ impl<M: Mask> OpenOperations<M> {
         if state == problem.mute {
             return Ok(false);
         }
-        if self.unanswered_cas.get(state).is_some_and(|list| !list.is_empty()) {
+        if !self.unanswered_cas.list(state).is_empty()
+            || self.cas.list(state).iter().any(|one| !used.has(one.slot))
+        {
             return Ok(true);
-        }
-        if let Some(cas) = self.cas.get(state) {
-            if cas.iter().any(|one| !used.has(one.slot)) {
-                return Ok(true);
-            }
         }
         if problem.commutes {
             return Ok(self.has_other_than_total(problem, used));
@@ -414,19 +353,7 @@ impl<M: Mask> OpenOperations<M> {
     }
 }
 
-fn insert(list: &mut Vec<OpenOperation>, ends: &[u32], one: OpenOperation) {
-    let end = ends[one.operation as usize];
-    let place = list.partition_point(|other| ends[other.operation as usize] <= end);
-    list.insert(place, one);
-}
-
 /// Whether a list has an unused operation with this effect.
 pub fn has_unused<M: Mask>(list: &[OpenOperation], to: u32, used: &M) -> bool {
     list.iter().any(|one| one.to == to && !used.has(one.slot))
-}
-
-fn remove(list: &mut Vec<OpenOperation>, slot: u32) {
-    if let Some(place) = list.iter().position(|one| one.slot == slot) {
-        list.remove(place);
-    }
 }

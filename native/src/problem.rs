@@ -1,10 +1,10 @@
 //! The problem as `harness.checker.search.problem` defines it, its transition table, and the
 //! functions that a search calls back.
 
+use crate::clock::Clock;
+use crate::number_map::ByState;
 use pyo3::prelude::*;
 use rustc_hash::FxHashMap;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 /// Stands for a state, an event or a step that does not exist.
 pub const NONE: u32 = u32::MAX;
@@ -39,7 +39,7 @@ impl Kind {
 
 /// A copy of the numbers of `harness.checker.search.problem.Problem`, which explains the fields. A
 /// state that does not exist is `NONE`.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Problem {
     pub classes: Vec<u32>,
     pub returned: Vec<bool>,
@@ -122,21 +122,21 @@ impl Problem {
 
 /// The result of a search: `harness.checker.search.problem.Solution` explains the fields.
 pub struct Solved {
-    pub order: Option<Vec<u32>>,
-    pub dead: Option<u32>,
+    /// A legal order, or else the position of a return that no legal order passes.
+    pub order: Result<Vec<u32>, u32>,
     pub visited: u64,
     pub widest: usize,
-    /// Whether no order passes `dead` from any other initial state either. False if not known.
+    /// Whether no order passes that return from any other initial state either. False if unknown.
     pub for_any_initial: bool,
 }
 
 impl Solved {
     pub fn legal(order: Vec<u32>, visited: u64) -> Self {
-        Solved { order: Some(order), dead: None, visited, widest: 1, for_any_initial: false }
+        Solved { order: Ok(order), visited, widest: 1, for_any_initial: false }
     }
 
     pub fn violation(dead: u32, visited: u64) -> Self {
-        Solved { order: None, dead: Some(dead), visited, widest: 1, for_any_initial: false }
+        Solved { order: Err(dead), visited, widest: 1, for_any_initial: false }
     }
 }
 
@@ -153,16 +153,8 @@ pub enum Next {
 /// table.
 const MAX_DENSE_CLASSES: usize = 64;
 
-/// How much work is done between two readings of the clock. A unit is about a comparison of two
-/// configurations.
-const TICKS: u32 = 16_384;
-/// The time between two checks of the budget. A check takes Python's global lock.
-pub const CHECK_EVERY: Duration = Duration::from_millis(4);
-
 /// Gets the state before an action and its class. Appends the states after it to a vector.
 pub type Transitions = Box<dyn FnMut(u32, u32, &mut Vec<u32>) -> PyResult<()> + Send + Sync>;
-/// Returns an error if the search has to stop.
-pub type Budget = Box<dyn Fn() -> PyResult<()> + Send + Sync>;
 
 /// Transitions that a Python function computes. They take Python's global lock.
 pub fn python_transitions(table: Py<PyAny>) -> Transitions {
@@ -173,49 +165,29 @@ pub fn python_transitions(table: Py<PyAny>) -> Transitions {
     })
 }
 
-/// A budget that handles signals, and calls a Python function. It takes Python's global lock.
-pub fn python_budget(check: Arc<Py<PyAny>>) -> Budget {
-    Box::new(move || {
-        Python::attach(|py| {
-            py.check_signals()?;
-            check.bind(py).call0().map(drop)
-        })
-    })
-}
-
-/// What all methods of a search share: the transition table, filled on demand, and the time of the
-/// last check of the budget.
+/// What all methods of a search share: the transition table, filled on demand, and the clock.
 pub struct Context {
     transitions: Transitions,
-    budget: Budget,
+    pub clock: Clock,
     classes: usize,
     /// Where the row of each state starts in `dense`, plus one. 0 if it has none yet.
-    rows: Vec<usize>,
+    rows: ByState<usize>,
     dense: Vec<Option<Next>>,
     sparse: FxHashMap<(u32, u32), Next>,
     /// The successors of all entries with several: their number, followed by the states.
     many: Vec<u32>,
-    work: u32,
-    checked: Instant,
 }
 
 impl Context {
-    /// A context that calls Python for the transitions and for the budget.
-    pub fn new(table: Py<PyAny>, check_budget: Py<PyAny>, classes: usize) -> Self {
-        Context::with(python_transitions(table), python_budget(Arc::new(check_budget)), classes)
-    }
-
-    pub fn with(transitions: Transitions, budget: Budget, classes: usize) -> Self {
+    pub fn new(transitions: Transitions, clock: Clock, problem: &Problem) -> Self {
         Context {
             transitions,
-            budget,
-            classes,
-            rows: Vec::new(),
+            clock,
+            classes: problem.kinds.len(),
+            rows: ByState::default(),
             dense: Vec::new(),
             sparse: FxHashMap::default(),
             many: Vec::new(),
-            work: 0,
-            checked: Instant::now(),
         }
     }
 
@@ -239,7 +211,7 @@ impl Context {
     #[inline]
     pub fn next(&mut self, state: u32, cls: u32) -> PyResult<Next> {
         let known = if self.classes <= MAX_DENSE_CLASSES {
-            let row = self.rows.get(state as usize).and_then(|it| it.checked_sub(1));
+            let row = self.rows.get(state).and_then(|it| it.checked_sub(1));
             row.and_then(|row| self.dense[row + cls as usize])
         } else {
             self.sparse.get(&(state, cls)).copied()
@@ -261,10 +233,7 @@ impl Context {
             _ => self.many.truncate(place),
         }
         if self.classes <= MAX_DENSE_CLASSES {
-            if self.rows.len() <= state as usize {
-                self.rows.resize(state as usize + 32, 0);
-            }
-            let row = &mut self.rows[state as usize];
+            let row = self.rows.entry(state);
             if *row == 0 {
                 *row = self.dense.len() + 1;
                 self.dense.resize(self.dense.len() + self.classes, None);
@@ -288,33 +257,5 @@ impl Context {
                 (number < count).then(|| self.many[place + 1 + number])
             }
         }
-    }
-
-    /// Counts work, and checks the budget if it is time to.
-    #[inline(always)]
-    pub fn tick(&mut self, work: u32) -> PyResult<()> {
-        self.work += work;
-        if self.work < TICKS {
-            return Ok(());
-        }
-        self.work = 0;
-        self.check_if_due()
-    }
-
-    /// Checks the budget if the last check is long enough ago. Every method calls it at its
-    /// beginning.
-    #[inline]
-    pub fn check_if_due(&mut self) -> PyResult<()> {
-        if self.checked.elapsed() < CHECK_EVERY {
-            return Ok(());
-        }
-        self.check()
-    }
-
-    #[cold]
-    fn check(&mut self) -> PyResult<()> {
-        (self.budget)()?;
-        self.checked = Instant::now();
-        Ok(())
     }
 }

@@ -27,7 +27,8 @@
 //! returns. Until then the effect stays available.
 
 use crate::masks::Mask;
-use crate::open_operations::{ByState, Reads};
+use crate::number_map::ByState;
+use crate::open_operations::Reads;
 use crate::problem::{Context, Kind, Problem};
 use pyo3::PyResult;
 use rustc_hash::FxHashMap;
@@ -91,11 +92,11 @@ impl<'a, M: Mask> Relaxed<'a, M> {
             configs: vec![(problem.initial, M::zero(words))],
             slot_of: vec![0; problem.classes.len()],
             free_slots: (0..slots as u32).rev().collect(),
-            seen_in: Reads::new(words, 0),
-            writes: ByState::new(0),
+            seen_in: Reads::new(words),
+            writes: ByState::default(),
             written: Vec::new(),
-            cas: ByState::new(0),
-            visited: ByState::new(0),
+            cas: ByState::default(),
+            visited: ByState::default(),
             traversal: 0,
             kept: Vec::new(),
             index: FxHashMap::default(),
@@ -109,7 +110,7 @@ impl<'a, M: Mask> Relaxed<'a, M> {
                 self.open(operation);
                 continue;
             }
-            context.tick(self.configs.len() as u32 + 4)?;
+            context.clock.tick(self.configs.len() + 4)?;
             self.pass(operation, context)?;
             if self.configs.is_empty() {
                 return Ok(Some(position as u32));
@@ -164,10 +165,7 @@ impl<'a, M: Mask> Relaxed<'a, M> {
         let (at, to) = (self.problem.at[cls], self.problem.to[cls]);
         match self.problem.kinds[cls] {
             Kind::Write => self.writes.get(to) == Some(&1),
-            Kind::Cas => {
-                let cas = self.cas.get(at).map_or(&[][..], |cas| &cas[..]);
-                cas.iter().any(|one| one.to == to && one.open == 1)
-            }
+            Kind::Cas => self.cas.list(at).iter().any(|one| one.to == to && one.open == 1),
             _ => false,
         }
     }
@@ -178,68 +176,45 @@ impl<'a, M: Mask> Relaxed<'a, M> {
         let slot = self.slot_of[operation as usize];
         let last = self.is_last(cls);
         let configs = std::mem::take(&mut self.configs);
-        let mut kept = std::mem::take(&mut self.kept);
         // What was seen in the configurations from which steps are taken.
         let mut departures: Vec<M> = Vec::new();
         for (state, mut seen) in configs {
             seen.join(&self.seen_in.allowed(state));
             if seen.has(slot) {
-                kept.push((state, seen.clone()));
+                self.kept.push((state, seen.clone()));
                 if !last {
                     continue;
                 }
             }
-            let (reached, returns) = self.reach_by_cas(state, &mut seen);
-            context.tick(reached.len() as u32 + 8)?;
+            let mut reached = vec![state];
+            let has_cas = !self.cas.list(state).is_empty();
+            let returns = has_cas && self.follow_cas(&mut reached, &mut seen);
+            context.clock.tick(reached.len() + 8)?;
             if seen.has(slot) {
                 let reached = reached.iter().filter(|after| **after != state || returns);
-                kept.extend(reached.map(|after| (*after, seen.clone())));
+                self.kept.extend(reached.map(|after| (*after, seen.clone())));
             }
             departures.push(seen);
         }
         if !departures.is_empty() && !self.written.is_empty() {
-            let (reached, seen_there) = self.reach_by_write();
+            // The states that a write leads to, followed by any operations, and what is seen there.
+            let (mut reached, mut seen_there) = (self.written.clone(), M::zero(self.words));
+            self.follow_cas(&mut reached, &mut seen_there);
             for seen in &mut departures {
                 seen.join(&seen_there);
             }
             for seen in maximal(departures).into_iter().filter(|seen| seen.has(slot)) {
-                context.tick(reached.len() as u32)?;
-                kept.extend(reached.iter().map(|state| (*state, seen.clone())));
+                context.clock.tick(reached.len())?;
+                self.kept.extend(reached.iter().map(|state| (*state, seen.clone())));
             }
         }
         self.close(cls, slot);
-        self.settle(&mut kept, slot, context)?;
-        kept.clear();
-        self.kept = kept;
-        Ok(())
-    }
-
-    /// The states that compare-and-set alone can reach from a state, that one included, and whether
-    /// they can return to it. Adds to `seen` what is seen on the way.
-    fn reach_by_cas(&mut self, state: u32, seen: &mut M) -> (Vec<u32>, bool) {
-        let mut reached = vec![state];
-        if self.cas.get(state).is_none_or(Vec::is_empty) {
-            return (reached, false);
-        }
-        let returns = self.follow_cas(&mut reached, seen, 1);
-        (reached, returns)
-    }
-
-    /// The states that can be reached by a write, followed by any operations, and what is seen
-    /// there.
-    fn reach_by_write(&mut self) -> (Vec<u32>, M) {
-        let mut reached = self.written.clone();
-        let mut seen = M::zero(self.words);
-        for state in &reached {
-            seen.join(&self.seen_in.allowed(*state));
-        }
-        self.follow_cas(&mut reached, &mut seen, 0);
-        (reached, seen)
+        self.settle(slot, context)
     }
 
     /// Adds all states that compare-and-set can reach from those in `reached`, and what is seen on
-    /// the way. Returns whether one of the first `watched` states can be reached again.
-    fn follow_cas(&mut self, reached: &mut Vec<u32>, seen: &mut M, watched: usize) -> bool {
+    /// the way. Returns whether the first state can be reached again.
+    fn follow_cas(&mut self, reached: &mut Vec<u32>, seen: &mut M) -> bool {
         self.traversal += 1;
         for state in &*reached {
             *self.visited.entry(*state) = self.traversal;
@@ -247,17 +222,12 @@ impl<'a, M: Mask> Relaxed<'a, M> {
         let (mut place, mut returns) = (0, false);
         while let Some(&state) = reached.get(place) {
             place += 1;
-            for number in 0..self.cas.get(state).map_or(0, Vec::len) {
-                let Some(one) = self.cas.get(state).and_then(|cas| cas.get(number)) else {
-                    break;
-                };
+            seen.join(&self.seen_in.allowed(state));
+            for one in self.cas.list(state) {
                 seen.join(&one.slots);
-                let to = one.to;
-                returns |= reached[..watched].contains(&to);
-                if self.visited.get(to) != Some(&self.traversal) {
-                    *self.visited.entry(to) = self.traversal;
-                    reached.push(to);
-                    seen.join(&self.seen_in.allowed(to));
+                returns |= one.to == reached[0];
+                if std::mem::replace(self.visited.entry(one.to), self.traversal) != self.traversal {
+                    reached.push(one.to);
                 }
             }
         }
@@ -290,15 +260,10 @@ impl<'a, M: Mask> Relaxed<'a, M> {
 
     /// Makes `kept` the current configurations. Drops those whose set is contained in another one
     /// of the same state.
-    fn settle(
-        &mut self,
-        kept: &mut Vec<(u32, M)>,
-        slot: u32,
-        context: &mut Context,
-    ) -> PyResult<()> {
-        let few = kept.len() <= 8;
+    fn settle(&mut self, slot: u32, context: &mut Context) -> PyResult<()> {
+        let few = self.kept.len() <= 8;
         self.index.clear();
-        for (state, mut seen) in kept.drain(..) {
+        for (state, mut seen) in self.kept.drain(..) {
             seen.unset(slot);
             let contains = |one: &(u32, M)| one.0 == state && !seen.exceeds(&one.1);
             if few {
@@ -310,7 +275,7 @@ impl<'a, M: Mask> Relaxed<'a, M> {
                 continue;
             }
             let places = self.index.entry(state).or_default();
-            context.tick(places.len() as u32 + 1)?;
+            context.clock.tick(places.len() + 1)?;
             if places.iter().any(|place| contains(&self.configs[*place])) {
                 continue;
             }

@@ -44,7 +44,7 @@ impl Steps {
 
     /// Removes all steps that are in none of these lists. Updates the lists' indices.
     pub fn collect<'a>(&mut self, lists: impl Iterator<Item = &'a mut u32>) {
-        let lists: Vec<&mut u32> = lists.collect();
+        let lists: Vec<&mut u32> = lists.filter(|last| **last != NONE).collect();
         // For each step 0 if it is not needed, else (at first 1, then) its new index plus one.
         let mut renamed = vec![0u32; self.steps.len()];
         for last in &lists {
@@ -69,19 +69,15 @@ impl Steps {
         self.steps.truncate(count as usize);
         self.limit = (2 * count as usize).max(MIN_LIMIT);
         for last in lists {
-            if *last != NONE {
-                *last = renamed[*last as usize] - 1;
-            }
+            *last = renamed[*last as usize] - 1;
         }
     }
 
     /// The steps of one list, the first step first.
-    pub fn unroll(&self, mut last: u32) -> Vec<Step> {
-        let mut steps = Vec::new();
-        while last != NONE {
-            steps.push(self.steps[last as usize]);
-            last = self.steps[last as usize].earlier;
-        }
+    pub fn unroll(&self, last: u32) -> Vec<Step> {
+        let step = |index: u32| self.steps.get(index as usize).copied();
+        let mut steps: Vec<Step> =
+            std::iter::successors(step(last), |it| step(it.earlier)).collect();
         steps.reverse();
         steps
     }

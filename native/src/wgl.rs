@@ -29,16 +29,10 @@ struct Entries {
 impl Entries {
     fn new(problem: &Problem) -> Self {
         let count = problem.events.len() as u32 + 1;
-        let mut returns = vec![0; problem.classes.len()];
-        for (place, event) in problem.events.iter().enumerate() {
-            if event & 1 != 0 {
-                returns[(event >> 1) as usize] = place as u32 + 1;
-            }
-        }
         Entries {
             next: (1..count).chain([0]).collect(),
             before: std::iter::once(count - 1).chain(0..count - 1).collect(),
-            returns,
+            returns: problem.ends().0.into_iter().map(|end| end.wrapping_add(1)).collect(),
         }
     }
 
@@ -61,19 +55,19 @@ impl Entries {
     }
 }
 
-/// The random number that stands for an operation or, from `STATES` on, for a state. It is the
-/// output of two SplitMix64 generators.
-fn random(number: u64) -> u128 {
+/// A random number for Zobrist hashes, from two SplitMix64 generators.
+/// Each series has its own numbers.
+#[inline]
+pub fn random(series: u64, number: u32) -> u128 {
     let half = |stream: u64| {
-        let mut bits = number.wrapping_add(stream << 40).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let seed = stream << 40 | series << 32 | u64::from(number);
+        let mut bits = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         bits = (bits ^ bits >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         bits = (bits ^ bits >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
         bits ^ bits >> 31
     };
     u128::from(half(1)) << 64 | u128::from(half(2))
 }
-
-const STATES: u64 = 1 << 32;
 
 /// A step of the current order.
 struct Taken {
@@ -87,7 +81,7 @@ struct Taken {
 
 /// Searches for a legal order. Gives up after `patience` steps per event that it has reached.
 pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult<Option<Solved>> {
-    context.check_if_due()?;
+    context.clock.check_if_due()?;
     let mut entries = Entries::new(problem);
     let is_small = patience.saturating_mul(problem.events.len() as u64) <= FEW_STEPS;
     let parts = if is_small { 1 } else { CACHE_PARTS };
@@ -102,7 +96,7 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
     let mut place = entries.next[0];
     while place != 0 {
         steps += 1;
-        context.tick(4)?;
+        context.clock.tick(4)?;
         if steps % CHECK_EVERY == 0 {
             let passed = u64::from(reached.max(blocked)) + CHECK_EVERY;
             if steps > patience.saturating_mul(passed) {
@@ -117,8 +111,8 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
                 (place, choice) = (entries.next[place as usize], 0);
                 continue;
             };
-            let with = done ^ random(operation.into());
-            let key = with ^ random(STATES + u64::from(after));
+            let with = done ^ random(0, operation);
+            let key = with ^ random(1, after);
             if !cache[key as usize & (parts - 1)].insert(key) {
                 choice += 1;
                 continue;
@@ -136,7 +130,7 @@ pub fn walk(problem: &Problem, context: &mut Context, patience: u64) -> PyResult
             return Ok(Some(Solved::violation(blocked, steps)));
         };
         let operation = problem.events[taken.place as usize - 1] >> 1;
-        done ^= random(operation.into());
+        done ^= random(0, operation);
         entries.unlift(taken.place, operation);
         (place, choice, state) = (taken.place, taken.choice + 1, taken.state);
     }

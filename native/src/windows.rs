@@ -107,7 +107,13 @@ pub fn search(problem: &Problem, context: &mut Context) -> PyResult<Option<Solve
                 }
             };
             let window = windows.excerpt(end, unanswered);
-            match order_of(&window.problem, width, context)? {
+            let found = match width {
+                None => greedy::order(&window.problem, context)?,
+                Some(width) => {
+                    antichain::search(&window.problem, &[width], context)?.and_then(|it| it.order)
+                }
+            };
+            match found {
                 Ok(order) => {
                     windows.keep(&window, &order, cut);
                     continue 'windows;
@@ -119,18 +125,6 @@ pub fn search(problem: &Problem, context: &mut Context) -> PyResult<Option<Solve
         return Ok(None);
     }
     Ok(Some(Solved::legal(windows.order, count as u64)))
-}
-
-/// A legal order, or else the position of the latest return that the search has reached. Without a
-/// width for a beam, the search is greedy.
-fn order_of(
-    problem: &Problem,
-    width: Option<usize>,
-    context: &mut Context,
-) -> PyResult<Result<Vec<u32>, u32>> {
-    let Some(width) = width else { return greedy::order(problem, context) };
-    let solved = antichain::search(problem, &[width], context)?;
-    Ok(solved.and_then(|it| it.order.ok_or_else(|| it.dead.expect("it has no order"))))
 }
 
 impl Windows<'_> {

@@ -3,6 +3,7 @@
 //! `harness.checker.search.witness.linearization` does the same, and explains why the order is
 //! legal.
 
+use crate::groups::Groups;
 use crate::problem::{Context, Kind, Next, Problem};
 use crate::steps::Step;
 use pyo3::PyResult;
@@ -66,7 +67,7 @@ pub fn linearization(
             }
             let mut period = first;
             while context.step(problem, state(period), cls)? == Next::Refused {
-                context.tick(1)?;
+                context.clock.tick(1)?;
                 period += 1;
                 let overlaps = times.get(period).is_some_and(|time| *time <= ended);
                 assert!(overlaps, "steps explain all operations");
@@ -82,25 +83,7 @@ pub fn linearization(
             order.push((Place::Before.rank(period), operation as u32));
         }
     }
-    Ok(sorted(&order, Place::After.rank(steps.len())))
-}
-
-/// The operations in the order of their ranks, by a stable counting sort.
-fn sorted(ranked: &[(u32, u32)], highest: u32) -> Vec<u32> {
-    let mut places = vec![0u32; highest as usize + 1];
-    for (rank, _) in ranked {
-        places[*rank as usize] += 1;
-    }
-    let mut total = 0;
-    for place in &mut places {
-        total += std::mem::replace(place, total);
-    }
-    let mut order = vec![0; ranked.len()];
-    for (rank, operation) in ranked {
-        order[places[*rank as usize] as usize] = *operation;
-        places[*rank as usize] += 1;
-    }
-    order
+    Ok(Groups::new(Place::After.rank(steps.len()) as usize + 1, order.iter().copied()).items)
 }
 
 /// Where an operation is relative to the step with which its period begins.

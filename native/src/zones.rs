@@ -36,7 +36,7 @@ pub fn decide(problem: &Problem, context: &mut Context) -> PyResult<Option<Solve
     let mut zones = Zones::new(problem, writers);
     let visited = problem.classes.len() as u64;
     for (position, event) in problem.events.iter().enumerate() {
-        context.tick(1)?;
+        context.clock.tick(1)?;
         let time = position as u32 + 1;
         if event & 1 == 0 {
             zones.calls[(event >> 1) as usize] = time;

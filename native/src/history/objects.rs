@@ -15,17 +15,11 @@ pub const FIRST_FINAL: i64 = 1_000_000;
 /// Lists that are nested deeper are left to Python.
 pub const MAX_DEPTH: usize = 32;
 
-/// The number of a Python value. `number` numbers the value and each of its parts.
+/// The number of a Python value. `number` numbers the value and each of its parts. `depth` is the
+/// number of lists around it.
 ///
 /// None if the core has no such values, or if `number` returns None.
 pub fn value_of(
-    object: &Bound<'_, PyAny>,
-    number: &mut impl FnMut(Data) -> Option<Value>,
-) -> Option<Value> {
-    nested_value(object, number, 0)
-}
-
-fn nested_value(
     object: &Bound<'_, PyAny>,
     number: &mut impl FnMut(Data) -> Option<Value>,
     depth: usize,
@@ -37,7 +31,7 @@ fn nested_value(
     } else if let Ok(text) = object.cast_exact::<PyString>() {
         number(Data::Text(text.to_str().ok()?.as_bytes()))
     } else if let Ok(items) = object.cast_exact::<PyTuple>() {
-        let inner = |it| nested_value(&it, number, depth + 1);
+        let inner = |it| value_of(&it, number, depth + 1);
         let items = (depth < MAX_DEPTH).then(|| items.iter().map(inner).collect::<Option<_>>());
         let items: Vec<Value> = items??;
         number(Data::List(&items))
@@ -59,7 +53,7 @@ pub fn known_value(object: &Bound<'_, PyAny>, values: &Values) -> Option<Value> 
         Data::List(items) if items.iter().any(|it| compared(*it) != *it) => None,
         _ => Some(values.find(data).unwrap_or(ABSENT)),
     };
-    value_of(object, &mut number).map(compared)
+    value_of(object, &mut number, 0).map(compared)
 }
 
 /// The object of a list with this number of items is kept, because samples need it many times.
@@ -136,7 +130,7 @@ impl<'py> Operation<'py> {
         let py = object.py();
         let call = object.getattr(intern!(py, "call")).ok()?;
         let mut value = |of: &Bound<'_, PyAny>, name| {
-            let value = value_of(&of.getattr(name).ok()?, &mut |data| values.add(data))?;
+            let value = value_of(&of.getattr(name).ok()?, &mut |data| values.add(data), 0)?;
             (!values.is_unusual(value)).then_some(value)
         };
         let number = |name| match object.getattr(name).ok()?.extract::<Option<i64>>().ok()? {

@@ -27,10 +27,7 @@ pub fn by_key(table: &Table, rows: &[u32]) -> Vec<Vec<u32>> {
 
 /// `harness.checker.levels.precedences.renumbered_clients`, as a table with the new numbers.
 pub fn with_renumbered_clients(table: &Table, rows: &[u32]) -> Option<Table> {
-    let number = |row: &u32| match table.values.get(table.process[*row as usize]) {
-        Data::Int(number) => Some(number),
-        _ => None,
-    };
+    let number = |row: &u32| table.values.integer(table.process[*row as usize]);
     let mut next = 1 + rows.iter().filter_map(number).max().unwrap_or(0);
     let mut process = table.process.to_vec();
     let mut renumbered: FxHashMap<Value, Value> = FxHashMap::default();

@@ -101,7 +101,8 @@ impl ValueSet {
     }
 }
 
-/// All values of a history.
+/// All values of a history. Make it with `new`, which adds the constants.
+#[derive(Default)]
 pub struct Values {
     entries: Vec<Entry>,
     bytes: Vec<u8>,
@@ -122,14 +123,7 @@ impl Values {
         let constant = |it: Type| Entry { form: it as Form, start: 0, length: 0 };
         Values {
             entries: [Type::Nil, Type::False, Type::True].map(constant).to_vec(),
-            bytes: Vec::new(),
-            items: Vec::new(),
-            known: HashTable::new(),
-            list_forms: Vec::new(),
-            known_forms: FxHashMap::default(),
-            steps: Vec::new(),
-            lists: Lists::default(),
-            objects: Mutex::default(),
+            ..Values::default()
         }
     }
 
@@ -286,6 +280,13 @@ impl Values {
     #[inline]
     fn list(&self, value: Value) -> Option<&ListForm> {
         self.list_forms.get(self.form(value).checked_sub(Type::List as Form)? as usize)
+    }
+
+    /// The number, if the value is a whole number.
+    #[inline]
+    pub fn integer(&self, value: Value) -> Option<i64> {
+        let Data::Int(number) = self.get(value) else { return None };
+        Some(number)
     }
 
     /// The items of a list of two.

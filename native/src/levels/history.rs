@@ -1,6 +1,6 @@
 //! The history of one object, with the facts about its operations that all levels need.
 
-use super::lists::Lists;
+use crate::groups::Groups;
 use crate::problem::{Kind, Problem, NONE};
 use rustc_hash::FxHashMap;
 
@@ -12,7 +12,7 @@ pub struct History {
     /// The session of each operation. Each process has one session.
     pub sessions: Vec<u32>,
     /// The events of each session.
-    pub events: Lists,
+    pub events: Groups<u32>,
     /// For each operation, the number of calls before its return. `NONE` if it is unanswered.
     pub horizons: Vec<u32>,
     /// Whether each operation is known to be in every legal order.
@@ -31,18 +31,17 @@ impl History {
             *process = *numbers.entry(*process).or_insert(next);
         }
         let events = problem.events.iter().map(|event| (sessions[*event as usize >> 1], *event));
-        let events = Lists::new(numbers.len(), events);
+        let events = Groups::new(numbers.len(), events);
         let (mut horizons, mut calls) = (vec![NONE; sessions.len()], 0);
         for event in &problem.events {
             horizons[*event as usize >> 1] = if event & 1 == 0 { NONE } else { calls };
             calls += !event & 1;
         }
-        let named = problem.at.iter().chain(&problem.to).filter(|state| **state != NONE);
         let general = |kind: &Kind| matches!(kind, Kind::Query | Kind::Update | Kind::Other);
         let mut history = History {
             required: problem.returned.clone(),
             kinds: problem.classes.iter().map(|cls| problem.kinds[*cls as usize]).collect(),
-            states: named.fold(problem.initial, |most, state| most.max(*state)) as usize + 1,
+            states: problem.states(),
             is_register: !problem.kinds.iter().any(general),
             problem,
             sessions,
@@ -60,7 +59,7 @@ impl History {
         let writers = self.writers();
         for mut operation in self.operations() {
             while let Some(state) = self.reads(operation).filter(|it| *it != self.problem.initial) {
-                let &[write] = writers.get(state as usize) else { break };
+                let &[write] = writers.get(state) else { break };
                 if !self.required[operation as usize] || self.required[write as usize] {
                     break;
                 }
@@ -104,7 +103,7 @@ impl History {
     }
 
     /// For each state, the operations that write it.
-    pub fn writers(&self) -> Lists {
-        Lists::new(self.states, self.operations().filter_map(|it| Some((self.writes(it)?, it))))
+    pub fn writers(&self) -> Groups<u32> {
+        Groups::new(self.states, self.operations().filter_map(|it| Some((self.writes(it)?, it))))
     }
 }

@@ -4,16 +4,16 @@
 
 mod bits;
 mod history;
-mod lists;
 mod order;
 mod precedences;
 mod search;
 mod suspects;
 mod versions;
 
+use crate::clock::Clock;
 use crate::history::rows::Rows;
 use crate::models::{Builtin, Model};
-use crate::problem::{python_budget, python_transitions, Context, Problem, Transitions};
+use crate::problem::{Context, Problem, Transitions};
 use history::History;
 use order::Index;
 use precedences::{Precedences, Rule};
@@ -76,12 +76,11 @@ impl Levels {
     /// Copies a `harness.checker.search.problem.Problem`.
     #[new]
     fn from_python(problem: &Bound<'_, PyAny>, processes: Vec<u32>) -> PyResult<Self> {
-        let table = problem.getattr("table")?.getattr("next")?.unbind();
-        let problem = crate::copy_problem(problem)?;
+        let (problem, transitions) = crate::copy_problem(problem)?;
         if processes.len() != problem.classes.len() {
             return Err(PyValueError::new_err("classes and processes have different lengths"));
         }
-        Ok(Levels::new(problem, processes, python_transitions(table)))
+        Ok(Levels::new(problem, processes, transitions))
     }
 
     /// Converts the operations of a register or a counter. Also returns the operations of the problem. None if
@@ -119,8 +118,8 @@ impl Levels {
         let transitions: Transitions = Box::new(move |state, class, after| {
             shared.lock().expect("no transition has panicked")(state, class, after)
         });
-        let budget = python_budget(Arc::new(check_budget));
-        let mut context = Context::with(transitions, budget, history.problem.kinds.len());
+        let mut context =
+            Context::new(transitions, Clock::of_python(check_budget), &history.problem);
         py.detach(|| {
             Ok(match self.answer(&rules, &mut context, patience.unwrap_or(u64::MAX))? {
                 Answer::Satisfied => (Some(true), Vec::new()),

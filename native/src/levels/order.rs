@@ -2,9 +2,10 @@
 
 use super::bits::Bits;
 use super::history::History;
-use super::lists::Lists;
 use super::precedences::Precedences;
+use crate::groups::Groups;
 use crate::problem::Kind;
+use crate::wgl::random;
 use std::ops::Range;
 
 /// What the search looks an operation up by, together with a state.
@@ -24,7 +25,7 @@ pub struct Index {
     /// In order of return. The unanswered operations are last.
     pub by_return: Vec<u32>,
     /// A list for each role and state, in order of return.
-    pub by_role: Lists,
+    pub by_role: Groups<u32>,
     /// The positions of each operation in `by_return` and `by_role`.
     places: Vec<[u32; 2]>,
     states: usize,
@@ -48,7 +49,7 @@ impl Index {
             role as u32 * states as u32 + state
         };
         let lists = Role::Other as usize * states + 2;
-        let by_role = Lists::new(lists, by_return.iter().map(|it| (list(*it), *it)));
+        let by_role = Groups::new(lists, by_return.iter().map(|it| (list(*it), *it)));
         let mut places = vec![[0; 2]; by_return.len()];
         for (which, sorted) in [&by_return, &by_role.items].into_iter().enumerate() {
             sorted.iter().zip(0..).for_each(|(it, place)| places[*it as usize][which] = place);
@@ -214,17 +215,4 @@ impl<'a> Order<'a> {
             self.ready_by_role.remove(by_role as usize);
         }
     }
-}
-
-/// A random number for Zobrist hashes, as in `crate::wgl`. Each series has its own numbers.
-#[inline]
-pub fn random(series: u64, number: u32) -> u128 {
-    let half = |stream: u64| {
-        let seed = stream << 40 | series << 32 | u64::from(number);
-        let mut bits = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        bits = (bits ^ bits >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        bits = (bits ^ bits >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        bits ^ bits >> 31
-    };
-    u128::from(half(1)) << 64 | u128::from(half(2))
 }

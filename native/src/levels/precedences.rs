@@ -27,9 +27,9 @@ impl Pairs {
         let Rule(real_time, first, then, between) = rule;
         let mut ranges = vec![(0, 0); history.kinds.len()];
         let (mut later, mut ends, mut ended) = (Vec::new(), Vec::new(), Vec::new());
-        for scope in 0..if real_time { 1 } else { history.events.count() } {
+        for scope in 0..if real_time { 1 } else { history.events.len() } {
             let events =
-                if real_time { &history.problem.events } else { history.events.get(scope) };
+                if real_time { &history.problem.events } else { history.events.get(scope as u32) };
             // The ranges of the operations in `ended` before this position are complete.
             let mut complete = 0;
             for event in events.iter().filter(|event| included(*event >> 1)) {

@@ -9,10 +9,11 @@
 //! and tries the next candidate of an earlier choice. It returns to the skipped orders later.
 
 use super::history::History;
-use super::order::{random, Index, Order, Role};
+use super::order::{Index, Order, Role};
 use super::precedences::Precedences;
 use super::Answer;
 use crate::problem::Context;
+use crate::wgl::random;
 use pyo3::PyResult;
 use rustc_hash::FxHashSet;
 
@@ -32,7 +33,7 @@ const JUMP: usize = 4;
 const STEPS_PER_OPERATION: u64 = 16;
 
 /// A point of the order at which the search chooses an operation that changes the state.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Choice {
     /// The length of the order, and the state after it.
     length: u32,
@@ -122,7 +123,7 @@ impl Search<'_> {
     #[inline]
     fn step(&mut self) -> PyResult<()> {
         self.steps += 1;
-        self.context.tick(8)
+        self.context.clock.tick(8)
     }
 
     /// The successor with this number, if the operation is allowed in the state.
@@ -152,13 +153,7 @@ impl Search<'_> {
                 }
             }
             if length == self.order.operations.len() {
-                return Ok(Choice {
-                    length: length as u32,
-                    state,
-                    cursor: 0,
-                    successor: 0,
-                    unfinished: false,
-                });
+                return Ok(Choice { length: length as u32, state, ..Choice::default() });
             }
         }
     }

@@ -10,7 +10,7 @@ const MOST: usize = 5_000;
 /// Adds to each operation the last read and the last write before it in its session.
 pub fn with_predecessors(history: &History, mut operations: Vec<u32>) -> Vec<u32> {
     for operation in operations.clone() {
-        let session = history.events.get(history.sessions[operation as usize] as usize);
+        let session = history.events.get(history.sessions[operation as usize]);
         let returns = session.iter().rev().filter(|event| *event & 1 != 0).map(|event| event >> 1);
         let mut earlier = returns.filter(|it| history.horizons[*it as usize] <= operation);
         operations.extend(earlier.clone().find(|it| history.kind(*it) != Kind::Write));
@@ -26,7 +26,7 @@ pub fn with_sources(history: &History, mut queue: Vec<u32>) -> Vec<u32> {
     let mut part = BTreeSet::new();
     while let Some(operation) = queue.pop() {
         if let (true, Some(state)) = (part.insert(operation), history.reads(operation)) {
-            let writers = writers.get(state as usize);
+            let writers = writers.get(state);
             let horizon = history.horizons[operation as usize];
             let called = writers.partition_point(|it| *it < horizon);
             queue.extend(writers.get(called.saturating_sub(1)));

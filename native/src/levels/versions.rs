@@ -8,8 +8,8 @@
 //! value as a write. This only allows more orders, so a cycle still proves a violation.
 
 use super::history::History;
-use super::lists::Lists;
 use super::precedences::{Precedences, Rule};
+use crate::groups::Groups;
 use crate::problem::{Context, Kind, NONE};
 use pyo3::PyResult;
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ pub struct Versions {
     /// The order within a chain. The reads of a version have the same rank.
     ranks: Vec<u32>,
     /// The operations of each chain.
-    members: Lists,
+    members: Groups<u32>,
     /// Operations that contradict each other at every level.
     impossible: Option<Vec<u32>>,
 }
@@ -34,8 +34,8 @@ impl Versions {
     pub fn new(history: &History) -> Option<Self> {
         let writers = history.is_register.then(|| history.writers())?;
         let initial = history.problem.initial;
-        let sources = |state| writers.get(state).len() + usize::from(state == initial as usize);
-        let once: Vec<bool> = (0..history.states).map(|state| sources(state) <= 1).collect();
+        let sources = |state| writers.get(state).len() + usize::from(state == initial);
+        let once: Vec<bool> = (0..history.states as u32).map(|state| sources(state) <= 1).collect();
         let reads_once = |operation| history.reads(operation).map(|state| once[state as usize]);
         let is_complete = history
             .operations()
@@ -43,7 +43,7 @@ impl Versions {
         if !is_complete && !history.operations().any(|it| reads_once(it) == Some(true)) {
             return None;
         }
-        let source = |operation| writers.get(history.reads(operation)? as usize).first().copied();
+        let source = |operation| writers.get(history.reads(operation)?).first().copied();
         let required = || history.operations().filter(|it| history.required[*it as usize]);
         let of_kind = |kind| {
             required().filter(move |it| history.kind(*it) == kind && reads_once(*it) == Some(true))
@@ -81,7 +81,7 @@ impl Versions {
         let mut observers = of_kind(Kind::Cas).chain(of_kind(Kind::Read));
         let unwritten = observers.find(|it| chains[*it as usize] == NONE).map(|it| vec![it]);
         let members = chains.iter().copied().zip(0..).filter(|(chain, _)| *chain != NONE);
-        let members = Lists::new(count as usize, members);
+        let members = Groups::new(count as usize, members);
         Some(Versions {
             is_complete,
             once,
@@ -103,7 +103,7 @@ impl Versions {
             return Ok(self.impossible.clone());
         }
         let precedences = Precedences::new(history, rules, |it| self.chain(it) != NONE as usize);
-        let mut waiting = vec![0u32; self.members.count()];
+        let mut waiting = vec![0u32; self.members.len()];
         for first in history.operations() {
             let (one, rank) = (self.chain(first), self.ranks[first as usize]);
             let (mut backwards, mut work) = (None, 1);
@@ -118,7 +118,7 @@ impl Versions {
             if backwards.is_some() {
                 return Ok(backwards);
             }
-            context.tick(work)?;
+            context.clock.tick(work)?;
         }
         let mut free: Vec<usize> = (0..waiting.len()).filter(|it| waiting[*it] == 0).collect();
         while let Some(one) = free.pop() {
@@ -141,7 +141,7 @@ impl Versions {
     /// Visits the chains that must come after a chain, once for each pair of operations.
     #[inline]
     fn edges(&self, precedences: &Precedences, one: usize, mut visit: impl FnMut(usize)) {
-        for first in self.members.get(one) {
+        for first in self.members.get(one as u32) {
             precedences.after(*first, |then| {
                 if self.chain(then) != one {
                     visit(self.chain(then));
@@ -172,10 +172,10 @@ impl Versions {
         let ends = || precedences.0.iter().map(|pairs| pairs.ends.clone()).collect::<Vec<_>>();
         // For each rule and scope, the operations from this position on were visited.
         let mut visited = ends();
-        let mut came = vec![[NONE; 2]; self.members.count()];
+        let mut came = vec![[NONE; 2]; self.members.len()];
         let mut queue = VecDeque::from([start]);
         while let Some(one) = queue.pop_front().filter(|_| came[start][0] == NONE) {
-            for first in self.members.get(one) {
+            for first in self.members.get(one as u32) {
                 for (pairs, visited) in precedences.0.iter().zip(&mut visited) {
                     let Some((scope, from)) = pairs.following(history, *first) else { continue };
                     for place in from..visited[scope] {

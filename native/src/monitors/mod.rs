@@ -71,7 +71,7 @@ pub fn solve(problem: &Problem, monitor: &Monitor, context: &mut Context) -> PyR
     let calls: Vec<u32> = positions().filter(|it| it.1 & 1 == 0).map(|it| it.0).collect();
     let (ends, _) = problem.ends();
     let mut decide = |count: usize| -> PyResult<_> {
-        context.check_if_due()?;
+        context.clock.check_if_due()?;
         let calls = &calls[..calls.partition_point(|at| (*at as usize) < count)];
         Ok(monitor(&Prefix { events: &events[..count], calls, ends: &ends }))
     };

@@ -61,10 +61,7 @@ const KEPT: usize = 16;
 /// numbers. Python would need longer for the final reads of a large set than the core for the file.
 pub fn shortened(event: &Event, text: &[u8], values: &mut Values) -> Option<(Value, Vec<u8>)> {
     let Data::List(items) = values.get(event.value) else { return None };
-    let number = |it: &Value| match values.get(*it) {
-        Data::Int(number) => Some(number),
-        _ => None,
-    };
+    let number = |it: &Value| values.integer(*it);
     let is_plain = items.len() > KEPT && items.iter().all(|it| number(it).is_some());
     (is_plain && event.result == NIL).then_some(())?;
     let (kept, place) = (items[..KEPT].to_vec(), &event.value_text);

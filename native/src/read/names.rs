@@ -1,6 +1,6 @@
 //! Reads the names of fields, and numbers them.
 
-use super::scanner::Scanner;
+use super::scanner::{Scanner, Word};
 
 /// The names of the fields of an `Event`.
 pub const USUAL: [&str; 12] = [
@@ -11,25 +11,16 @@ pub const USUAL: [&str; 12] = [
 /// An event has a bit for each name.
 const MOST: usize = 64;
 
-/// The text between two values, such as `, :time `, with the number of the name in it.
-#[derive(Clone, Copy, Default)]
-struct Gap {
-    /// The text is in the low bytes, which `mask` selects. It is 0 if no text is known.
-    text: u128,
-    mask: u128,
-    length: usize,
-    name: usize,
-}
-
 pub struct Names {
     names: Vec<Vec<u8>>,
     /// What has last followed the beginning of an event, and each field. It is probably next again.
-    gaps: [Gap; MOST + 1],
+    /// A gap is the text between two values, such as `, :time `, with the number of the name in it.
+    gaps: [Word; MOST + 1],
 }
 
 impl Names {
     pub fn new() -> Self {
-        Names { names: USUAL.map(Vec::from).to_vec(), gaps: [Gap::default(); MOST + 1] }
+        Names { names: USUAL.map(Vec::from).to_vec(), gaps: [Word::default(); MOST + 1] }
     }
 
     /// Reads the name after the field `last`, or the end of the event.
@@ -37,9 +28,9 @@ impl Names {
     pub fn next(&mut self, scanner: &mut Scanner, last: Option<usize>) -> Option<Option<usize>> {
         let (begin, place) = (scanner.at, last.map_or(0, |it| it + 1));
         let (text, gap) = (scanner.ahead(), &self.gaps[place]);
-        if gap.mask != 0 && text & gap.mask == gap.text {
+        if gap.begins(text) {
             scanner.at += gap.length;
-            return Some(Some(gap.name));
+            return Some(Some(gap.value as usize));
         }
         if scanner.blanks()? == b'}' {
             scanner.at += 1;
@@ -49,8 +40,7 @@ impl Names {
         // In EDN, only the blank after a name shows that the name ends there.
         let (ends, length) = (scanner.take(b' ') || scanner.json, scanner.at - begin);
         if ends && length < 16 && text != 0 {
-            let mask = (1 << (8 * length)) - 1;
-            self.gaps[place] = Gap { text: text & mask, mask, length, name };
+            self.gaps[place] = Word::new(text, length, name as u32);
         }
         Some(Some(name))
     }

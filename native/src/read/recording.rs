@@ -9,7 +9,6 @@ use crate::history::rows::Rows;
 use crate::history::table::NEVER;
 use crate::history::values::{Data, Value, Values, NIL};
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
 use rustc_hash::FxHashMap;
 
 /// If a sample has more events than this, and more than a quarter of all, it would save little.
@@ -62,10 +61,8 @@ struct Pairing {
     unknown: FxHashMap<Value, u32>,
     /// Calls after such an operation: the rows of the first one and of the operation, and how many.
     again: Option<(u32, u32, usize)>,
-    times: Option<(f64, f64)>,
-    float_times: bool,
-    lacks_index: bool,
-    nested: bool,
+    /// The attributes that are collected from event to event.
+    recording: Recording,
 }
 
 impl Pairing {
@@ -74,7 +71,7 @@ impl Pairing {
         let place = self.places;
         self.places += 1;
         self.fields |= event.fields;
-        self.lacks_index |= event.index.is_none();
+        self.recording.lacks_index |= event.index.is_none();
         let time = event.time.map_or(NEVER, |it| self.note_time(it));
         if word(values, event.process) == b"nemesis" {
             return self.keep(place, text);
@@ -131,9 +128,9 @@ impl Pairing {
             Number::Int(it) => (it as f64, it),
             Number::Float(it) => (it, it.to_bits() as i64),
         };
-        self.float_times |= matches!(time, Number::Float(_));
-        let (low, high) = self.times.unwrap_or((number, number));
-        self.times = Some((low.min(number), high.max(number)));
+        self.recording.float_times |= matches!(time, Number::Float(_));
+        let (low, high) = self.recording.times.unwrap_or((number, number));
+        self.recording.times = Some((low.min(number), high.max(number)));
         stored
     }
 
@@ -180,7 +177,7 @@ impl Pairing {
         let is_new = pairs.form[row] == next;
         if is_new {
             pairs.forms.push((form, open.row));
-            self.nested |= sources.iter().any(|it| values.is_nested(*it));
+            self.recording.nested |= sources.iter().any(|it| values.is_nested(*it));
             self.keep(open.place, &open.text)?;
         }
         self.spare_texts.push(open.text);
@@ -204,10 +201,11 @@ fn word(values: &Values, value: Value) -> &[u8] {
 
 /// A file that was read. `quorum_harness_native.pyi` explains the attributes.
 #[pyclass]
+#[derive(Default)]
 pub struct Recording {
     content: Option<(Pairs, Values)>,
     #[pyo3(get)]
-    sample: Py<PyBytes>,
+    sample: Vec<u8>,
     #[pyo3(get)]
     special_texts: String,
     #[pyo3(get)]
@@ -246,31 +244,27 @@ impl Recording {
                 return Ok(None);
             }
         }
-        let Pairing { pairs, mut sample, times, float_times, lacks_index, nested, .. } = pairing;
+        let Pairing { pairs, mut sample, recording, .. } = pairing;
         sample.sort_unstable();
         let lines: Vec<Vec<u8>> = sample.into_iter().map(|(_, text)| text).collect();
         let sample = match brackets {
             None => [&lines.join(&b'\n')[..], b"\n"].concat(),
             Some((left, right)) => [&[left], &lines.join(&b",\n"[..])[..], &[right]].concat(),
         };
-        let py = file.py();
         let again = pairing.again.map(|(call, before, count)| -> PyResult<_> {
             let (call, before) = (call as usize, before as usize);
-            let process = object_of(py, &values, pairs.process[call])?.unbind();
+            let process = object_of(file.py(), &values, pairs.process[call])?.unbind();
             Ok((process, pairs.index[call], pairs.index[before], count))
         });
         let special_texts = values.special_texts().collect::<Vec<_>>().join(&b'\n');
         Ok(Some(Recording {
-            sample: PyBytes::new(py, &sample).unbind(),
+            sample,
             special_texts: String::from_utf8_lossy(&special_texts).into_owned(),
             names: names.of(pairing.fields),
-            times,
-            float_times,
-            lacks_index,
-            nested,
             has_nemesis: pairs.events.len() < pairing.places,
             again: again.transpose()?,
             content: Some((pairs, values)),
+            ..recording
         }))
     }
 

@@ -62,7 +62,7 @@ fn as_list(py: Python, value: Value, values: &mut Values) -> Option<Value> {
     if !values.is_transaction(value) {
         return Some(value);
     }
-    value_of(&object_of(py, values, value).ok()?, &mut |data| values.add(data))
+    value_of(&object_of(py, values, value).ok()?, &mut |data| values.add(data), 0)
 }
 
 /// Whether the processes that are no ordinary numbers get the same numbers in the whole file as in

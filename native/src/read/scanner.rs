@@ -29,14 +29,28 @@ pub struct Scanner<'a> {
     pub list_texts: &'a mut Vec<ListText>,
 }
 
-/// A short keyword or string with its value. Most events repeat a few of them.
+/// A short text that was read before, with the number that it stands for. Most events repeat a few.
 #[derive(Clone, Copy, Default)]
 pub struct Word {
-    /// The text is in the low bytes, which `mask` selects.
+    /// The text is in the low bytes, which `mask` selects. Both are 0 if no text is known.
     text: u128,
     mask: u128,
-    length: usize,
-    value: Value,
+    pub length: usize,
+    pub value: u32,
+}
+
+impl Word {
+    /// The first bytes of a result of `Scanner::ahead`. `length` must be less than 16.
+    pub fn new(ahead: u128, length: usize, value: u32) -> Self {
+        let mask = (1 << (8 * length)) - 1;
+        Word { text: ahead & mask, mask, length, value }
+    }
+
+    /// Whether a result of `Scanner::ahead` begins with this text.
+    #[inline(always)]
+    pub fn begins(&self, ahead: u128) -> bool {
+        self.mask != 0 && ahead & self.mask == self.text
+    }
 }
 
 /// Whether each byte ends a token.
@@ -180,16 +194,14 @@ impl<'a> Scanner<'a> {
         let (begin, text) = (self.at, self.ahead());
         let place = ((text as u32).wrapping_mul(0x9E37_79B9) >> 24) as usize;
         let word = &self.words[place];
-        let is_word = word.mask != 0 && text & word.mask == word.text;
-        if is_word && ENDS_TOKEN[self.text[begin + word.length] as usize] {
+        if word.begins(text) && ENDS_TOKEN[self.text[begin + word.length] as usize] {
             self.at += word.length;
             return Some(word.value);
         }
         let value = self.any_value(depth)?;
         let length = self.at - begin;
         if length < 16 && matches!(text as u8, b':' | b'"' | b'n') {
-            let mask = (1 << (8 * length)) - 1;
-            self.words[place] = Word { text: text & mask, mask, length, value };
+            self.words[place] = Word::new(text, length, value);
         }
         Some(value)
     }
@@ -337,7 +349,7 @@ fn eight_digits(digits: u64) -> u64 {
     (four.wrapping_mul(10_000) + (four >> 32)) & 0xFFFF_FFFF
 }
 
-/// Sorts natural numbers like their texts, as `harness.histories.edn` sorts the elements of a set.
+/// Sorts natural numbers like their texts, as `harness.histories.syntax.edn` sorts a set.
 fn text_order(data: Data) -> Option<(u64, u32)> {
     let Data::Int(number @ 0..) = data else { return None };
     let digits = number.checked_ilog10().unwrap_or(0);

@@ -1,10 +1,10 @@
-//! Gives each event the instant by which it is ordered, as `harness.histories.times` does.
+//! Gives each event the instant by which it is ordered, as `harness.histories.guesses.times` does.
 
 use super::recording::Pairs;
 use crate::history::table::NEVER;
 use rustc_hash::FxHashMap;
 
-/// `harness.histories.times._MOST_NS`.
+/// `harness.histories.guesses.times._MOST_NS`.
 const MOST_NS: f64 = (1u64 << 62) as f64;
 
 /// How the times of the events follow each other in the file.

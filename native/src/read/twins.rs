@@ -1,4 +1,4 @@
-//! Finds out whether equal events may have been recorded twice (`harness.histories.doubts`).
+//! Finds whether equal events may have been recorded twice (`harness.histories.guesses.doubts`).
 
 use super::recording::Pairs;
 use crate::history::values::{Value, Values, NIL};

@@ -1,6 +1,5 @@
 //! The facts of a history with their graph, and the proofs for single levels.
 
-use super::clock::Clock;
 use super::components::{components, Components};
 use super::cycles::CycleSearch;
 use super::facts::{Edge, Facts};
@@ -9,6 +8,7 @@ use super::history::History;
 use super::level::{Level, Reads, Shape};
 use super::write_orders::{Search, Searched};
 use super::{lists, registers, replay};
+use crate::clock::Clock;
 use pyo3::PyResult;
 
 pub enum Proof {
@@ -24,6 +24,7 @@ pub struct Analysis {
     pub history: History,
     pub facts: Facts,
     graph: Graph,
+    pub clock: Clock,
     /// The components of the shapes that were found to have cycles.
     cyclic: Vec<(Shape, Components)>,
     /// For each shape that is impossible, the edges of one order of the writes.
@@ -31,21 +32,21 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    pub fn new(history: History, clock: &mut Clock) -> PyResult<Analysis> {
+    pub fn new(history: History, mut clock: Clock) -> PyResult<Analysis> {
         let observe = if history.has_lists { lists::observe } else { registers::observe };
-        let mut facts = observe(&history, clock)?;
-        facts.sort_flaws();
+        let mut facts = observe(&history, &mut clock)?;
+        facts.flaws.sort_by_key(|it| it.stage);
         let graph = Graph::new(&history, &facts);
         (facts.edges, facts.later_edges) = Default::default();
-        Ok(Analysis { history, facts, graph, cyclic: Vec::new(), assumed: Vec::new() })
+        Ok(Analysis { history, facts, graph, clock, cyclic: Vec::new(), assumed: Vec::new() })
     }
 
     /// `effort` limits the search for an order of the writes.
-    pub fn prove(&mut self, level: Level, effort: usize, clock: &mut Clock) -> PyResult<Proof> {
-        let Some(mut order) = self.order(level.shape, clock)? else { return Ok(Proof::Cycle) };
+    pub fn prove(&mut self, level: Level, effort: usize) -> PyResult<Proof> {
+        let Some(mut order) = self.order(level.shape)? else { return Ok(Proof::Cycle) };
         if level.reads == Reads::Snapshot && !self.facts.chains.is_empty() {
             let view = View::new(&self.graph, level.shape);
-            match Search::new(view, order, &self.facts.chains).run(effort, clock)? {
+            match Search::new(view, order, &self.facts.chains).run(effort, &mut self.clock)? {
                 Searched::Order(found) => order = found,
                 Searched::GaveUp => return Ok(Proof::Undecided),
                 Searched::Impossible(edges) => {
@@ -56,35 +57,30 @@ impl Analysis {
         }
         order.iter_mut().for_each(|node| *node >>= u32::from(level.shape.snapshots));
         order.retain(|place| (*place as usize) < self.history.transactions.len());
-        let replays = replay::replays(&self.history, level, &order, clock)?;
+        let replays = replay::replays(&self.history, level, &order, &mut self.clock)?;
         Ok(if replays { Proof::Order(order) } else { Proof::Undecided })
     }
 
     /// A search for the cycles of a shape. None if there are none.
-    pub fn search(&mut self, shape: Shape, clock: &mut Clock) -> PyResult<Option<CycleSearch<'_>>> {
+    pub fn search(&mut self, shape: Shape) -> PyResult<Option<CycleSearch<'_>>> {
         if self.known(shape).is_none() {
-            self.walk(shape, true, clock)?;
+            self.walk(shape, true)?;
         }
         let view = View::new(&self.graph, shape);
-        Ok(self.known(shape).map(|it| CycleSearch::new(view, &self.history, it)))
+        Ok(self
+            .known(shape)
+            .map(|it| CycleSearch::new(view, &self.history, it, self.clock.clone())))
     }
 
     /// The shortest cycle that is found. If the shape is impossible, it has assumed edges.
-    pub fn shortest(
-        &mut self,
-        shape: Shape,
-        effort: usize,
-        clock: &mut Clock,
-    ) -> PyResult<Option<Vec<Edge>>> {
+    pub fn shortest(&mut self, shape: Shape, effort: usize) -> PyResult<Option<Vec<Edge>>> {
         let Some((_, assumed)) = self.assumed.iter().find(|it| it.0 == shape) else {
-            return self
-                .search(shape, clock)?
-                .map_or(Ok(None), |mut it| it.shortest(effort, clock));
+            return self.search(shape)?.map_or(Ok(None), |mut it| it.shortest(effort));
         };
         let graph = self.graph.with(assumed);
         let view = View::new(&graph, shape);
-        let (found, _) = components(view, None, clock)?;
-        CycleSearch::new(view, &self.history, &found).shortest(effort, clock)
+        let (found, _) = components(view, None, &mut self.clock)?;
+        CycleSearch::new(view, &self.history, &found, self.clock.clone()).shortest(effort)
     }
 
     fn known(&self, shape: Shape) -> Option<&Components> {
@@ -92,35 +88,30 @@ impl Analysis {
     }
 
     /// The nodes in an order that respects all edges. None if there is a cycle.
-    fn order(&mut self, shape: Shape, clock: &mut Clock) -> PyResult<Option<Vec<u32>>> {
+    fn order(&mut self, shape: Shape) -> PyResult<Option<Vec<u32>>> {
         // Usually few transactions are on the cycles of a stronger level, so those are tried first.
-        let few =
-            self.outer(shape).is_some_and(|it| it.cyclic.len() < self.graph.commits.len() / 2);
-        if self.known(shape).is_some() || (few && self.walk(shape, true, clock)?.is_none()) {
+        let few = outer(&self.cyclic, shape)
+            .is_some_and(|it| it.cyclic.len() < self.graph.commits.len() / 2);
+        if self.known(shape).is_some() || (few && self.walk(shape, true)?.is_none()) {
             return Ok(None);
         }
-        self.walk(shape, false, clock)
-    }
-
-    /// The smallest known components that contain all cycles of a shape.
-    fn outer(&self, shape: Shape) -> Option<&Components> {
-        let covering = self.cyclic.iter().filter(|it| it.0.covers(shape));
-        covering.map(|it| &it.1).min_by_key(|it| it.cyclic.len())
+        self.walk(shape, false)
     }
 
     /// Returns an order, or keeps the components. With `in_part`, the order may be incomplete.
-    fn walk(
-        &mut self,
-        shape: Shape,
-        in_part: bool,
-        clock: &mut Clock,
-    ) -> PyResult<Option<Vec<u32>>> {
-        let outer = self.outer(shape).filter(|_| in_part);
-        let (found, order) = components(View::new(&self.graph, shape), outer, clock)?;
+    fn walk(&mut self, shape: Shape, in_part: bool) -> PyResult<Option<Vec<u32>>> {
+        let outer = outer(&self.cyclic, shape).filter(|_| in_part);
+        let (found, order) = components(View::new(&self.graph, shape), outer, &mut self.clock)?;
         if found.cyclic.is_empty() {
             return Ok(Some(order));
         }
         self.cyclic.push((shape, found));
         Ok(None)
     }
+}
+
+/// The smallest known components that contain all cycles of a shape.
+fn outer(known: &[(Shape, Components)], shape: Shape) -> Option<&Components> {
+    let covering = known.iter().filter(|it| it.0.covers(shape));
+    covering.map(|it| &it.1).min_by_key(|it| it.cyclic.len())
 }

@@ -5,8 +5,8 @@
 
 use super::facts::Kind;
 use super::graph::Reason;
-use super::groups::Groups;
 use super::history::History;
+use crate::groups::Groups;
 use crate::history::table::Outcome;
 use rustc_hash::FxHashMap;
 

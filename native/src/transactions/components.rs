@@ -1,7 +1,7 @@
 //! Finds the strongly connected components of a graph, by Tarjan's algorithm without recursion.
 
-use super::clock::Clock;
 use super::graph::View;
+use crate::clock::Clock;
 use pyo3::PyResult;
 
 const CLOSED: u32 = u32::MAX;

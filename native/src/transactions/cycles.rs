@@ -1,11 +1,11 @@
 //! Finds short cycles in the graph of a level (`harness.checker.transactions.cycles`).
 
-use super::clock::Clock;
 use super::components::Components;
 use super::facts::{Edge, Kind};
 use super::graph::View;
 use super::history::History;
 use super::shortcuts::with_shortcuts;
+use crate::clock::Clock;
 use pyo3::PyResult;
 
 /// The search looks for cycles up to each of these lengths in turn, so short ones come first.
@@ -17,20 +17,24 @@ pub struct CycleSearch<'a> {
     view: View<'a>,
     history: &'a History,
     components: &'a Components,
-    /// The nodes of transactions that are on a cycle.
-    starts: &'a [u32],
     /// For each node that the current search has reached, one more than the node after it.
     following: Vec<u32>,
     reached: Vec<u32>,
+    /// The number of edges that all searches have followed.
     steps: usize,
+    clock: Clock,
 }
 
 impl<'a> CycleSearch<'a> {
-    pub fn new(view: View<'a>, history: &'a History, components: &'a Components) -> Self {
-        let nodes = (history.transactions.len() as u32) << view.shift;
-        let starts = &components.cyclic[..components.cyclic.partition_point(|it| *it < nodes)];
-        let following = vec![0; view.nodes()];
-        CycleSearch { view, history, components, starts, following, reached: Vec::new(), steps: 0 }
+    pub fn new(view: View<'a>, history: &'a History, found: &'a Components, clock: Clock) -> Self {
+        let (following, reached) = (vec![0; view.nodes()], Vec::new());
+        CycleSearch { view, history, components: found, following, reached, steps: 0, clock }
+    }
+
+    /// The nodes of transactions that are on a cycle.
+    fn starts(&self) -> &'a [u32] {
+        let nodes = (self.history.transactions.len() as u32) << self.view.shift;
+        &self.components.cyclic[..self.components.cyclic.partition_point(|it| *it < nodes)]
     }
 
     /// Passes cycles without the transactions in `used` to `found`, as long as it returns true.
@@ -39,17 +43,14 @@ impl<'a> CycleSearch<'a> {
         &mut self,
         used: &mut [bool],
         effort: usize,
-        clock: &mut Clock,
         mut found: impl FnMut(Vec<Edge>) -> bool,
     ) -> PyResult<bool> {
-        self.steps = 0;
-        for (length, start) in
-            LENGTHS.iter().flat_map(|it| self.starts.iter().map(move |at| (it, at)))
-        {
+        let starts = self.starts();
+        for (length, start) in LENGTHS.iter().flat_map(|it| starts.iter().map(move |at| (it, at))) {
             if self.steps > effort {
                 return Ok(false);
             }
-            if let Some(cycle) = self.through(*start, *length, used, clock)? {
+            if let Some(cycle) = self.through(*start, *length, used)? {
                 cycle.iter().for_each(|it| used[it.before as usize] = true);
                 if !found(cycle) {
                     return Ok(false);
@@ -60,11 +61,11 @@ impl<'a> CycleSearch<'a> {
     }
 
     /// The shortest cycle that the search finds. None only if there is no cycle.
-    pub fn shortest(&mut self, effort: usize, clock: &mut Clock) -> PyResult<Option<Vec<Edge>>> {
+    pub fn shortest(&mut self, effort: usize) -> PyResult<Option<Vec<Edge>>> {
         let (mut first, mut used) = (None, vec![false; self.history.transactions.len()]);
-        self.disjoint(&mut used, effort, clock, |it| first.replace(it).is_some())?;
-        match (first, self.starts.first()) {
-            (None, Some(start)) => self.through(*start, u32::MAX, &[], clock),
+        self.disjoint(&mut used, effort, |it| first.replace(it).is_some())?;
+        match (first, self.starts().first()) {
+            (None, Some(start)) => self.through(*start, u32::MAX, &[]),
             (first, _) => Ok(first),
         }
     }
@@ -75,7 +76,6 @@ impl<'a> CycleSearch<'a> {
         start: u32,
         mut length: u32,
         used: &[bool],
-        clock: &mut Clock,
     ) -> PyResult<Option<Vec<Edge>>> {
         let (view, numbers) = (self.view, &self.components.numbers);
         let is_used = |node: u32| used.get((node >> view.shift) as usize) == Some(&true);
@@ -89,7 +89,7 @@ impl<'a> CycleSearch<'a> {
             length -= 1;
             for place in layer.clone() {
                 let node = self.reached[place];
-                clock.tick(4)?;
+                self.clock.tick(4)?;
                 for other in view.before(node) {
                     self.steps += 1;
                     if other == start {

@@ -79,14 +79,15 @@ pub struct Flaw {
     pub key: u32,
     pub value: Value,
     pub transactions: Vec<u32>,
-    stage: Stage,
+    pub stage: Stage,
 }
 
 /// When Python finds a flaw. Both give the same examples if the flaws are sorted by this.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Stage {
     /// At a step of a transaction.
-    Step(u32, u32),
+    Step(Access),
+    #[default]
     Order,
     Dependencies,
 }
@@ -98,6 +99,7 @@ pub struct Chain {
     pub readers: Vec<u32>,
 }
 
+#[derive(Default)]
 pub struct Facts {
     pub committed: Vec<bool>,
     pub edges: Vec<Edge>,
@@ -124,17 +126,8 @@ impl Facts {
     pub fn new(history: &History) -> Facts {
         Facts {
             committed: history.transactions.iter().map(|it| it.outcome == Outcome::Ok).collect(),
-            edges: Vec::new(),
-            later_edges: Vec::new(),
-            flaws: Vec::new(),
-            chains: Vec::new(),
             witnesses: vec![None; history.names.len()],
-            versions: Vec::new(),
-            saw_unconfirmed: false,
-            reads_of_writes: 0,
-            repeated: None,
-            key: 0,
-            stage: Stage::Order,
+            ..Facts::default()
         }
     }
 
@@ -178,10 +171,6 @@ impl Facts {
         self.repeated = self.repeated.into_iter().chain(other.repeated).min();
     }
 
-    pub fn sort_flaws(&mut self) {
-        self.flaws.sort_by_key(|it| it.stage);
-    }
-
     /// Further transactions without which a dependency cannot be shown.
     pub fn needed_for(&self, edge: &Edge, history: &History) -> Vec<u32> {
         match edge.kind {
@@ -196,11 +185,5 @@ impl Facts {
             }
             _ => Vec::new(),
         }
-    }
-}
-
-impl From<Access> for Stage {
-    fn from(access: Access) -> Stage {
-        Stage::Step(access.transaction, access.step)
     }
 }

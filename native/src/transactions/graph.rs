@@ -5,10 +5,10 @@
 
 use super::calls::order_of_calls;
 use super::facts::{Edge, Facts, Kind};
-use super::groups::Groups;
 use super::history::History;
 use super::level::Shape;
 use super::threads::both;
+use crate::groups::Groups;
 
 /// An edge to a place.
 #[derive(Clone, Copy, Default)]

@@ -2,7 +2,7 @@
 //!
 //! Transactions are identified by their places in the history, and keys are numbered from 0.
 
-use super::groups::Groups;
+use crate::groups::Groups;
 use crate::history::objects::FIRST_FINAL;
 use crate::history::rows::Rows;
 use crate::history::steps::{Action, Step};
@@ -36,6 +36,7 @@ pub struct Access {
     pub step: u32,
 }
 
+#[derive(Clone)]
 pub struct History {
     pub transactions: Vec<Transaction>,
     values: Arc<Values>,
@@ -155,7 +156,7 @@ impl History {
         Groups::new(self.names.len(), self.accesses().map(|it| (self.key(it.step), it)))
     }
 
-    /// `harness.checker.transactions.shrink.only_acknowledged`.
+    /// `harness.checker.transactions.projection.only_acknowledged`.
     pub fn only_acknowledged(&self) -> History {
         let acknowledged = self.accesses().filter(|it| self.outcome(it.transaction) == Outcome::Ok);
         let kept: FxHashSet<(u32, Value)> = acknowledged
@@ -170,14 +171,7 @@ impl History {
             let read = &mut values.steps[step as usize];
             read.action = Action::ReadList(values.lists.store(read.key, &elements));
         }
-        History {
-            transactions: self.transactions.clone(),
-            values: Arc::new(values),
-            keys: self.keys.clone(),
-            names: self.names.clone(),
-            writes: self.writes.clone(),
-            has_lists: self.has_lists,
-        }
+        History { values: Arc::new(values), ..self.clone() }
     }
 }
 

@@ -38,9 +38,8 @@ impl Level {
     /// Converts a `Level` of Python, which must be one of the main levels.
     pub fn of(level: &Bound<'_, PyAny>) -> PyResult<Level> {
         let names: Vec<String> = level.getattr("kinds")?.extract()?;
-        let bits =
-            Kind::NAMES.iter().zip(0..).filter(|(name, _)| names.iter().any(|it| it == *name));
-        let kinds = bits.map(|(_, bit)| 1 << bit).sum();
+        let numbers = names.iter().filter_map(|name| Kind::NAMES.iter().position(|it| it == name));
+        let kinds = numbers.fold(0, |bits, number| bits | 1 << number);
         let reads = match level.getattr("base")?.extract::<String>()?.as_str() {
             "read-uncommitted" => Reads::Anything,
             "read-committed" => Reads::Committed,

@@ -1,11 +1,11 @@
 //! Derives facts from the reads of lists (`harness.checker.transactions.lists`), key by key.
 
-use super::clock::Clock;
 use super::facts::{Chain, Facts, Kind, Name, Stage, INITIAL};
-use super::groups::Groups;
 use super::history::{begins_with, Access, History};
 use super::threads::both;
 use super::writes::{Write, Writes};
+use crate::clock::Clock;
+use crate::groups::Groups;
 use crate::history::table::Outcome;
 use crate::history::values::{Value, NIL};
 use pyo3::PyResult;
@@ -25,6 +25,7 @@ struct Read<'a> {
 /// The same memory is used for one key after the other.
 struct Observer<'a> {
     history: &'a History,
+    clock: &'a mut Clock,
     facts: Facts,
     writes: Writes,
     reads: Vec<Read<'a>>,
@@ -67,6 +68,7 @@ fn observe_keys(
 ) -> PyResult<Facts> {
     let mut it = Observer {
         history,
+        clock,
         facts: Facts::new(history),
         writes: Writes::default(),
         reads: Vec::new(),
@@ -79,16 +81,16 @@ fn observe_keys(
         it.facts.key = key;
         it.writes.index(history, accesses.get(key));
         it.reads.clear();
-        clock.tick(it.writes.all.len())?;
+        it.clock.tick(it.writes.all.len())?;
         let mut first = 0;
         for own in accesses.get(key).chunk_by(|a, b| a.transaction == b.transaction) {
-            first += it.add_reads(own, first, clock)?;
+            first += it.add_reads(own, first)?;
         }
         it.facts.stage = Stage::Order;
-        let is_ordered = it.find_order(clock)?;
+        let is_ordered = it.find_order()?;
         it.facts.stage = Stage::Dependencies;
         if is_ordered {
-            it.add_dependencies(clock)?;
+            it.add_dependencies()?;
         }
         it.add_losses(is_ordered);
     }
@@ -99,12 +101,7 @@ impl<'a> Observer<'a> {
     /// Adds the reads of one transaction, and records where it contradicts itself. Its writes begin
     /// at the place `first`. Returns their number.
     #[inline]
-    fn add_reads(
-        &mut self,
-        accesses: &[Access],
-        first: usize,
-        clock: &mut Clock,
-    ) -> PyResult<usize> {
+    fn add_reads(&mut self, accesses: &[Access], first: usize) -> PyResult<usize> {
         let (history, writes, facts) = (self.history, &self.writes, &mut self.facts);
         let reader = accesses[0].transaction;
         let count = writes.all[first..].iter().take_while(|it| it.transaction == reader).count();
@@ -114,13 +111,13 @@ impl<'a> Observer<'a> {
                 appended += 1;
                 continue;
             }
-            facts.stage = Stage::from(*access);
+            facts.stage = Stage::Step(*access);
             let elements = history.list(access.step);
             let (own, later) = writes.all[first..first + count].split_at(appended);
             let (foreign, last) = elements.split_at(elements.len().saturating_sub(appended));
             let mut read =
                 Read { reader, elements, own: None, updates: appended == 0 && count > 0 };
-            clock.tick(1 + count * elements.len())?;
+            self.clock.tick(1 + count * elements.len())?;
             if let Some(early) = later.iter().find(|it| elements.contains(&it.value)) {
                 facts.flaw(Name::FutureRead, early.value, &[reader]);
             } else if !own.iter().map(|it| &it.value).eq(last) {
@@ -140,7 +137,7 @@ impl<'a> Observer<'a> {
     }
 
     /// Examines the longest read. Returns false if the reads show no possible order.
-    fn find_order(&mut self, clock: &mut Clock) -> PyResult<bool> {
+    fn find_order(&mut self) -> PyResult<bool> {
         let flaws = self.facts.flaws.len();
         let Some(longest) = self.reads.iter().rev().max_by_key(|it| it.elements.len()).copied()
         else {
@@ -160,7 +157,7 @@ impl<'a> Observer<'a> {
         }
         self.reported = FxHashSet::default();
         for read in [longest].iter().chain(&others) {
-            clock.tick(self.writes.all.len() + read.elements.len())?;
+            self.clock.tick(self.writes.all.len() + read.elements.len())?;
             self.examine(read.elements, read.reader);
         }
         Ok(self.facts.flaws.len() == flaws)
@@ -208,7 +205,7 @@ impl<'a> Observer<'a> {
     }
 
     /// Appends that were never read come after the others.
-    fn add_dependencies(&mut self, clock: &mut Clock) -> PyResult<()> {
+    fn add_dependencies(&mut self) -> PyResult<()> {
         let (facts, order) = (&mut self.facts, &self.order);
         let last = order.last().map_or(INITIAL, |it| it.transaction);
         let unread = self.writes.all.iter().zip(&self.places).filter(|(it, place)| {
@@ -240,7 +237,7 @@ impl<'a> Observer<'a> {
             if let Some(next) = order.get(length) {
                 facts.depend(reader, next.transaction, Kind::Rw);
             } else {
-                clock.tick(unread.len())?;
+                self.clock.tick(unread.len())?;
                 unread.iter().for_each(|it| facts.depend(reader, *it, Kind::Rw));
             }
             if updates && *updaters[length].get_or_insert(reader) != reader {

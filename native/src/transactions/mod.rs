@@ -5,14 +5,12 @@
 
 mod analysis;
 mod calls;
-mod clock;
 mod components;
 mod conversion;
 mod cycles;
 mod examples;
 mod facts;
 mod graph;
-mod groups;
 mod history;
 mod level;
 mod lists;
@@ -24,11 +22,11 @@ mod write_orders;
 mod writes;
 
 use self::analysis::{Analysis, Proof};
-use self::clock::Clock;
 use self::examples::Examples;
 use self::facts::{Edge, Kind};
 use self::history::History;
 use self::level::{Level, Reads};
+use crate::clock::Clock;
 use crate::history::objects::object_of;
 use crate::history::rows::Rows;
 use crate::history::table::Outcome;
@@ -46,7 +44,6 @@ type ShownCycle<'py> = (Vec<(u32, u32, &'static str, Option<Object<'py>>, bool)>
 pub struct Transactions {
     rows: Rows,
     analyses: Analyses,
-    clock: Clock,
     /// Whether each transaction is part of a violation that was counted.
     used: Vec<bool>,
 }
@@ -62,11 +59,11 @@ impl Analyses {
         self.main.history.has_lists && self.main.facts.saw_unconfirmed
     }
 
-    fn of(&mut self, reads: Reads, clock: &mut Clock) -> PyResult<&mut Analysis> {
+    fn of(&mut self, reads: Reads) -> PyResult<&mut Analysis> {
         if reads != Reads::Anything || !self.has_weak() {
             return Ok(&mut self.main);
         }
-        let made = || Analysis::new(self.main.history.only_acknowledged(), clock);
+        let made = || Analysis::new(self.main.history.only_acknowledged(), self.main.clock.clone());
         let weak = self.weak.take().map_or_else(made, Ok)?;
         Ok(self.weak.insert(weak))
     }
@@ -80,14 +77,14 @@ impl Transactions {
             Ok(rows) => Some(rows.get().clone()),
             Err(_) => conversion::rows_of(&operations.extract::<Vec<_>>()?),
         };
-        let mut clock = Clock::new(check_budget);
+        let clock = Clock::of_python(check_budget);
         py.detach(|| {
             let Some((history, rows)) = rows.as_ref().and_then(History::of).zip(rows) else {
                 return Ok(None);
             };
             let used = vec![false; history.transactions.len()];
-            let analyses = Analyses { main: Analysis::new(history, &mut clock)?, weak: None };
-            Ok(Some(Transactions { rows, analyses, clock, used }))
+            let analyses = Analyses { main: Analysis::new(history, clock)?, weak: None };
+            Ok(Some(Transactions { rows, analyses, used }))
         })
     }
 
@@ -120,8 +117,7 @@ impl Transactions {
         most: usize,
     ) -> PyResult<Vec<ShownFlaw<'py>>> {
         let reads = if weak { Reads::Anything } else { Reads::Committed };
-        let Analysis { history, facts, .. } =
-            py.detach(|| self.analyses.of(reads, &mut self.clock))?;
+        let Analysis { history, facts, .. } = py.detach(|| self.analyses.of(reads))?;
         let mut examples = Examples::new(most);
         for flaw in facts.flaws.iter().filter(|it| !weak || it.name.breaks_read_uncommitted()) {
             let concerned = flaw.transactions.iter().take(if flaw.name.is_loss() { 0 } else { 2 });
@@ -141,9 +137,8 @@ impl Transactions {
         level: Object<'py>,
         effort: usize,
     ) -> PyResult<(&'static str, Bound<'py, PyBytes>)> {
-        let (py, level, clock) = (level.py(), Level::of(&level)?, &mut self.clock);
-        let proof =
-            py.detach(|| self.analyses.of(level.reads, clock)?.prove(level, effort, clock))?;
+        let (py, level) = (level.py(), Level::of(&level)?);
+        let proof = py.detach(|| self.analyses.of(level.reads)?.prove(level, effort))?;
         let (word, order) = match proof {
             Proof::Order(order) => ("order", order),
             Proof::Cycle => ("cycle", Vec::new()),
@@ -165,12 +160,12 @@ impl Transactions {
         effort: usize,
         most: usize,
     ) -> PyResult<(Vec<ShownCycle<'py>>, bool)> {
-        let (py, level, clock) = (level.py(), Level::of(&level)?, &mut self.clock);
+        let (py, level) = (level.py(), Level::of(&level)?);
         let mut examples = Examples::new(most);
         let complete = py.detach(|| {
-            let search = self.analyses.of(level.reads, clock)?.search(level.shape, clock)?;
+            let search = self.analyses.of(level.reads)?.search(level.shape)?;
             let Some(mut search) = search else { return Ok(true) };
-            search.disjoint(&mut self.used, effort, clock, |cycle| {
+            search.disjoint(&mut self.used, effort, |cycle| {
                 examples.add(cycle.iter().map(|it| it.kind).collect::<Vec<_>>(), cycle);
                 true
             })
@@ -184,10 +179,8 @@ impl Transactions {
         level: Object<'py>,
         effort: usize,
     ) -> PyResult<Option<ShownCycle<'py>>> {
-        let (py, level, clock) = (level.py(), Level::of(&level)?, &mut self.clock);
-        let cycle = py.detach(|| {
-            self.analyses.of(level.reads, clock)?.shortest(level.shape, effort, clock)
-        })?;
+        let (py, level) = (level.py(), Level::of(&level)?);
+        let cycle = py.detach(|| self.analyses.of(level.reads)?.shortest(level.shape, effort))?;
         cycle.map(|it| self.shown(py, level, &it, 0)).transpose()
     }
 }
@@ -200,7 +193,7 @@ impl Transactions {
         cycle: &[Edge],
         further: usize,
     ) -> PyResult<ShownCycle<'py>> {
-        let Analysis { history, facts, .. } = self.analyses.of(level.reads, &mut self.clock)?;
+        let Analysis { history, facts, .. } = self.analyses.of(level.reads)?;
         let edges = cycle.iter().map(|it| {
             let key = || object_of(py, &self.rows.table.values, history.names[it.key as usize]);
             let key = (!it.kind.is_of_calls()).then(key).transpose()?;

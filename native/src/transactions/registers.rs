@@ -2,10 +2,10 @@
 //!
 //! A version is identified by its writer.
 
-use super::clock::Clock;
 use super::facts::{Chain, Facts, Kind, Name, Stage, INITIAL};
 use super::history::{Access, History};
 use super::writes::Writes;
+use crate::clock::Clock;
 use crate::history::steps::Action;
 use crate::history::table::Outcome;
 use crate::history::values::{Value, NIL};
@@ -56,7 +56,7 @@ fn add_versions(facts: &mut Facts, history: &History, writes: &Writes, accesses:
         if own == Some(value) {
             continue;
         }
-        facts.stage = Stage::from(access);
+        facts.stage = Stage::Step(access);
         let write = writes.of(value).inspect(|it| facts.saw(it));
         let writer = write.map_or(INITIAL, |it| it.transaction);
         match (write, own) {

@@ -3,10 +3,10 @@
 //!
 //! It uses no dependencies, so a bug in their derivation cannot make a history pass.
 
-use super::clock::Clock;
 use super::facts::Kind;
 use super::history::{History, Transaction};
 use super::level::{Level, Reads};
+use crate::clock::Clock;
 use crate::history::steps::Action;
 use crate::history::table::Outcome;
 use crate::history::values::{Value, NIL};

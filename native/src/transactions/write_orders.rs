@@ -1,10 +1,10 @@
 //! Searches for an order of the writes that no read has put in order
 //! (`harness.checker.transactions.write_orders`).
 
-use super::clock::Clock;
 use super::facts::{Chain, Edge, Kind};
 use super::graph::View;
-use super::groups::Groups;
+use crate::clock::Clock;
+use crate::groups::Groups;
 use pyo3::PyResult;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
