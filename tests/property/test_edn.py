@@ -37,6 +37,11 @@ def compare(content: str) -> None:
         assert read(content) == found
 
 
+@pytest.mark.parametrize("end", [":value", ":value [[1]", ':value ["1]', ":value [1 [2 #]"])
+def test_an_incomplete_last_field(end: str) -> None:
+    compare(f"{{:process 0, :f :write, :type :invoke, {end}}}\n" + ops("read nil -> 1"))
+
+
 @given(dialect=DIALECTS, seed=st.integers(0, 10**6), usual=st.booleans())
 def test_all_dialects(dialect: Dialect, seed: int, usual: bool) -> None:
     if usual:

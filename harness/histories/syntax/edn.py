@@ -50,11 +50,12 @@ _TOKEN = re.compile(
 )
 """A token. Blanks and commas separate tokens."""
 _PLAIN = r"""(?:[^\s,\[\](){}";#\\]++|"[^"\\]*+")"""
-_VECTOR = rf"(?:{_PLAIN}|\[(?:[\s,]|{_PLAIN})*+\])"
-_VALUE = rf"(?:{_PLAIN}|\[(?:[\s,]|{_VECTOR})*+\])"
+# Repeated groups are atomic, because Python 3.11.2 otherwise keeps a part of a failed repetition.
+_VECTOR = rf"(?:{_PLAIN}|\[(?>[\s,]|{_PLAIN})*+\])"
+_VALUE = rf"(?:{_PLAIN}|\[(?>[\s,]|{_VECTOR})*+\])"
 _PAIR = re.compile(rf"(:[\w?-]++)[\s,]++({_VALUE})")
 _USUAL = re.compile(
-    rf"[\s,]*+(?:#[a-z][\w.]*+)?\{{((?::[\w?-]++[\s,]++{_VALUE}[\s,]*+)++)\}}", re.IGNORECASE
+    rf"[\s,]*+(?:#[a-z][\w.]*+)?\{{((?>:[\w?-]++[\s,]++{_VALUE}[\s,]*+)++)\}}", re.IGNORECASE
 )
 """Matches an event in the usual form, which can be read faster than others.
 
@@ -75,7 +76,7 @@ _NUMBER = re.compile(r"[+-]?\d")
 _INTEGER = re.compile(r"([+-]?\d+)N?")
 _HEX = re.compile(r"[+-]?0x[0-9a-fA-F]+")
 _FLOAT = re.compile(r"([+-]?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?)M?")
-_NATURALS = re.compile(r"\[(?:[0-9]{1,18}+(?: |(?=\])))*+\]")
+_NATURALS = re.compile(r"\[(?>[0-9]{1,18}+(?: |(?=\])))*+\]")
 _RATIO = re.compile(r"[+-]?\d+/\d+")
 
 

@@ -29,7 +29,7 @@ OPEN_END = "open-end"
 COLOURS = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
 _TYPE = f"(?:{'|'.join(TYPES)})"
 _JEPSEN = r"\bjepsen\.(?:util|print)\b"
-_LOGGER = r"(?:\S++[ \t]++)*?(?:[\w$-]++\.)++[\w$-]++(?:\ ?[-:])?[ \t]++"
+_LOGGER = r"(?:\S++[ \t]++)*?(?>[\w$-]++\.)++[\w$-]++(?:\ ?[-:])?[ \t]++"
 """Everything before a message in a log.
 
 It ends with the name of a logger, which is a Clojure namespace.
