@@ -106,7 +106,9 @@ def overridden(
     target = str(found.get("target"))
     calls = [it for it in ("client", "sql") if found.get(it)]
     is_other = own.get("target") and target != shared.get("target") and not named
-    if is_other and plugins.is_known_system(target):
+    # Without servers, the reference Raft is not taken for a name, so ``check_options`` refuses it.
+    may_be_name = target != REFERENCE or any(map(found.get, STARTS))
+    if is_other and may_be_name and plugins.is_known_system(target):
         for name in (it for it in calls if it not in own):
             raise Conflict.of("target", name, "both give the client")
     finds_nodes = own.get("compose") or own.get("containers") or own.get("kubernetes")

@@ -13,6 +13,7 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import FIRST_FINAL, MISMATCH, Call, Operation, Outcome
 from harness.core.plan import Script
 from harness.core.run import Noticed, RunRecord
+from harness.core.values import freeze
 from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.judge.verdict import ending
@@ -284,15 +285,17 @@ def test_one_key_that_is_not_found_at_the_end_may_be_lost(error):
 def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
     operations = [*MANY, *ENOUGH, AFTER]
     idle, effective = fault("P2", bit=False), fault("P1", 20, 30)
-    kill = fault("K1", kind="kill")
+    kill = fault("K1", kind="kill", resolved={"nodes": ("n1",)})
     assert adequacy(record(operations, [effective, idle, kill])).adequate
-    earlier = fault("K1", 40, 50, kind="kill")
+    earlier = fault("K1", 40, 50, kind="kill", resolved=kill.resolved)
     for faults in ([effective, idle, earlier], [idle, kill]):
         assert "had no effect" in adequacy(record(operations, faults)).reasons[0]
 
 
 def test_no_operation_has_to_succeed_while_all_nodes_are_separated() -> None:
-    assert adequacy(record([*MANY, AFTER], [fault("F1", resolved={"shape": "all"})])).adequate
+    nodes = record([]).plan.nodes  # type: ignore[union-attr]
+    drops = freeze({node: [it for it in nodes if it != node] for node in nodes})
+    assert adequacy(record([*MANY, AFTER], [fault("F1", resolved={"drops": drops})])).adequate
 
 
 def test_a_run_that_passes_names_elements_that_may_be_lost() -> None:
