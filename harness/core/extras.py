@@ -8,6 +8,7 @@ can run in any thread. A call into compiled code is stopped only when it returns
 from __future__ import annotations
 
 import _thread
+import atexit
 import os
 import signal
 import time
@@ -127,6 +128,7 @@ class _Watch:
                 outer._arm(False)
             with self._running:
                 # ``threading`` would wait for the thread, which takes longer than most extras.
+                _STARTING.add(self._running)
                 _thread.start_new_thread(self._watch, ())
                 try:
                     return make()
@@ -144,6 +146,7 @@ class _Watch:
             self._armed = armed
 
     def _watch(self) -> None:
+        _STARTING.discard(self._running)
         wait_s = POLL_S
         while not self._running.acquire(timeout=wait_s):
             # The main thread must be able to delay signals.
@@ -168,3 +171,15 @@ class _Watch:
         then, cpu_then = self._late_since = self._late_since or (now, cpu)
         used_s = max(cpu - cpu_then, (now - then) * LEAST_CPU_SHARE)
         return "time" if used_s > GRACE_S * self._scale else ""
+
+
+_STARTING: set[object] = set()
+"""Has one item for each watching thread that has not run yet."""
+
+
+@atexit.register
+def _let_threads_start() -> None:
+    """Python 3.11.2 crashes if a thread starts during the exit, which changes the exit code."""
+    deadline = time.perf_counter() + 2
+    while _STARTING and time.perf_counter() < deadline:
+        time.sleep(0.001)
