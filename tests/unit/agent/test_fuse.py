@@ -138,5 +138,5 @@ def test_the_mounted_file_system(tmp_path: Path) -> None:
         env={**os.environ, "PYTHONPATH": "."},
     )
     if ended.returncode == 9:
-        unavailable(f"cannot mount the file system: {ended.stdout.strip()}")
+        unavailable(f"this user cannot mount a FUSE file system. {ended.stdout}".strip())
     assert (ended.stdout, ended.stderr) == ("done\n", "")
