@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import shlex
 import subprocess
 import sys
 import time
@@ -30,8 +31,8 @@ LEFT_OUT = {
     "duplicate-refused": "needs a duplicated message, which TCP prevents",
 }
 SERVER = (
-    "-m harness.target.server --node {node} --home {home} --peers {nodes:{node}={address}} "
-    "--snapshot-entries 30"
+    shlex.join(["sh", str(Path(__file__).with_name("blind_server.sh")), sys.executable])
+    + " {home} {data} --node {node} --peers {nodes:{node}={address}}"
 )
 SUITE = """
 [suite]
@@ -48,7 +49,7 @@ def search(out: Path, seed: int, bug: str) -> bool:
     """Runs the suite, and prints its result. Returns whether it reported a violation."""
     out.mkdir(parents=True, exist_ok=True)
     folder = Path(mkdtemp(prefix=f"{bug}.", dir=out))
-    server = f"{sys.executable} {SERVER}" + ("" if bug == "none" else f" --bug {bug}")
+    server = SERVER + ("" if bug == "none" else f" --bug {bug}")
     client = str(Path(__file__).with_name("blind_client.py"))
     (folder / "harness.toml").write_text(
         f"[target]\nnodes = 3\nserver = {json.dumps(server)}\n"
