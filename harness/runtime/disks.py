@@ -70,5 +70,5 @@ async def save_listing(agent: Agent, folder: Path) -> None:
     with suppress(EnvironmentFailure, OSError):
         answer = await agent.request("listing")
         for node, files in answer["nodes"].items():
-            lines = [f"{size:>12}  {DATA}/{path}" for path, size in files]
+            lines = [f"{size:>12}  {path}" for path, size in files]
             (folder / node / LISTING).write_text("".join(f"{line}\n" for line in lines))

@@ -8,7 +8,6 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 
 EXCEPTIONS = [
-    "harness/agent/disk/fuse.py answer",
     "harness/checker/checks/linearizability.py check",
     "harness/checker/levels/search.py has_order",
     "harness/checker/levels/version_graph.py version_graph",

@@ -195,11 +195,10 @@ class File:
         self.replaced.clear()
 
 
-class Disk:
-    """A disk: its files, its current faults, and how often these faults took effect.
+class Device:
+    """The current faults of a disk, and how often they took effect.
 
     Attributes:
-        files: path → file.
         refused: the number of writes, syncs and removals that failed.
         slowed: the number of syncs that took longer because the disk is slow.
         limited: the number of syncs that took longer because the disk has a rate limit.
@@ -207,14 +206,11 @@ class Disk:
     """
 
     def __init__(self, rng: random.Random) -> None:
-        self.files: dict[str, File] = {}
         self.refused = self.slowed = self.limited = 0
         self.stalls = Stalls(rng)
         self._rng = rng
         self._damage: Damage | None = None
         """The last damage, unless it was repaired."""
-        self._synced: File | None = None
-        """The file that was synced last. If it is a log, new entries are appended to it."""
         self.obey()
 
     def obey(
@@ -253,6 +249,36 @@ class Disk:
             self.refused += 1
             raise OSError(self._error, os.strerror(self._error), path)
 
+    def delay_ns(self, unsynced: int) -> int:
+        """Returns how much longer a sync of this many bytes takes because of faults.
+
+        Also counts the sync in ``slowed`` and ``limited``.
+        """
+        self.slowed += self._slow_ns > 0
+        self.limited += self._bytes_per_s > 0
+        if not self._bytes_per_s:
+            return self._slow_ns
+        blocks = -(-unsynced // BLOCK)
+        return self._slow_ns + blocks * BLOCK * 1_000_000_000 // self._bytes_per_s
+
+    def counts(self) -> tuple[int, int, int]:
+        """Returns the counts of faults that took effect: (refused, slowed, limited)."""
+        return self.refused, self.slowed, self.limited
+
+
+class Disk(Device):
+    """A disk with a flat list of files, as the simulation needs it.
+
+    Attributes:
+        files: path → file.
+    """
+
+    def __init__(self, rng: random.Random) -> None:
+        super().__init__(rng)
+        self.files: dict[str, File] = {}
+        self._synced: File | None = None
+        """The file that was synced last. If it is a log, new entries are appended to it."""
+
     def begin_sync(self, file: File, path: str = "") -> None:
         """Begins a sync of a file. :meth:`File.settle` ends it.
 
@@ -274,20 +300,8 @@ class Disk:
         return sum(len(file.data) - file.durable for file in self.files.values())
 
     def extra_ns(self) -> int:
-        """Returns how much longer a sync that begins now takes because of faults.
-
-        Also counts the sync in ``slowed`` and ``limited``.
-        """
-        self.slowed += self._slow_ns > 0
-        self.limited += self._bytes_per_s > 0
-        if not self._bytes_per_s:
-            return self._slow_ns
-        blocks = -(-self.unsynced // BLOCK)
-        return self._slow_ns + blocks * BLOCK * 1_000_000_000 // self._bytes_per_s
-
-    def counts(self) -> tuple[int, int, int]:
-        """Returns the counts of faults that took effect: (refused, slowed, limited)."""
-        return self.refused, self.slowed, self.limited
+        """Returns how much longer a sync that begins now takes because of faults."""
+        return self.delay_ns(self.unsynced if self._bytes_per_s else 0)
 
     def lose_power(self) -> int:
         """Simulates a power loss: see the module's description.

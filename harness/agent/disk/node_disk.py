@@ -1,0 +1,139 @@
+"""The disk of a real node: its files, and the faults that the agent asks for."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+from dataclasses import replace
+
+from harness.agent.disk.content import Content
+from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
+from harness.agent.disk.set_up import SetUp
+from harness.agent.disk.tree import Inode, Loss, Tree
+
+_NAMED = 3
+"""The description of a power loss names at most this many files, and as many other changes."""
+_DRAWS = 1000
+
+
+class NodeDisk(Device):
+    """A tree of files on a device that can fail.
+
+    Attributes:
+        set_up: the writers of files, until the cluster is ready.
+    """
+
+    def __init__(self, rng: random.Random) -> None:
+        super().__init__(rng)
+        self.tree = Tree(rng)
+        self.set_up: SetUp | None = SetUp()
+        self._synced: Inode | None = None
+        self._loss = Loss({}, [])
+        self._filled = 0
+        """The moment at which the disk had its initial content."""
+        self._size_before_damage = 0
+
+    def listing(self) -> list[tuple[str, int]]:
+        """(path, size) of each file."""
+        return [(path, it.content.size) for path, it in self.tree.files().items()]
+
+    def settle_all(self) -> None:
+        """Declares the files to be initial content, which is durable and gets no damage."""
+        self.tree.sync_all()
+        self._filled = self.tree.moment
+        for file in self.tree.files().values():
+            file.is_original = True
+
+    def end_set_up(self) -> None:
+        """Treats the files that start scripts have written like initial content."""
+        for file in self.set_up.of_scripts() if self.set_up else ():
+            self.tree.sync(file, self.tree.moment)
+            file.is_original = True
+        self.tree.sync(self.tree.root, self.tree.moment)
+        self.set_up = None
+
+    def begin_sync(self, inode: Inode) -> bool:
+        """Returns False if the sync has lost the file's data instead of saving it.
+
+        Raises:
+            OSError: the disk refuses the sync.
+        """
+        self.change()
+        if inode.unsynced:
+            self._synced = inode
+            if self._loses_sync:
+                self._loses_sync = False
+                self.refused += 1
+                self.tree.lose_writes(inode)
+                return False
+        return True
+
+    def lose_power(self) -> int:
+        """Simulates a power loss. Returns the number of lost bytes."""
+        self._loss = self.tree.lose_power()
+        return sum(self._loss.written.values())
+
+    def last_loss(self) -> str | None:
+        """See :meth:`harness.core.power.TracksFiles.last_loss`."""
+        if self.tree.moment == self._filled:
+            return None
+        written = sorted(self._loss.written.items(), key=lambda it: -it[1])
+        files = [f"{_count(size, 'byte')} of {path}" for path, size in written]
+        changes = list(dict.fromkeys(self._loss.changes))
+        parts = [*changes[:_NAMED], *files[:_NAMED]]
+        if rest := len(changes) + len(files) - len(parts):
+            parts.append(_count(rest, "more change"))
+        words = " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
+        return words.encode(errors="replace").decode()
+
+    def wipe(self, keep: Collection[str] = ()) -> int:
+        """Removes everything but the folders at the paths in ``keep``. Returns the bytes."""
+        size = sum(size for _, size in self.listing())
+        for _, folder in [("", self.tree.root), *self.tree.root.walk()]:
+            for name in tuple(folder.entries):
+                if not any(f"{it}/".startswith(f"{folder.below(name)}/") for it in keep):
+                    folder.put(name, None)
+        self.tree.sync_all()
+        self._damage = None
+        return size
+
+    def damage(self, how: str) -> str | None:
+        """Damages data that the server has written. Returns the place, or None if there is none.
+
+        ``how`` is explained at :func:`draw_damage`. Zeros do not count as data.
+        """
+        files = {path: it for path, it in self.tree.files().items() if not it.is_original}
+        data = {path: _without_padding(it.content) for path, it in files.items()}
+        newest = next((path for path, it in files.items() if it is self._synced), "")
+        drawn = (draw_damage(data, how, self._rng, newest) for _ in range(_DRAWS))
+        self._damage = damage = next((it for it in drawn if it and any(it.sound)), None)
+        if damage is None:
+            return None
+        file = files[damage.name]
+        self._size_before_damage = size = file.content.size
+        self._overwrite(file, damage, size if damage.wrong else damage.at)
+        return damage.words
+
+    def repair(self) -> None:
+        """Undoes the last damage, unless the damaged part was overwritten since."""
+        damage, self._damage = self._damage, None
+        if damage and (file := self.tree.files().get(damage.name)):
+            size = file.content.size
+            is_there = file.content.read(damage.at, len(damage.wrong)) == damage.wrong
+            if is_there and (damage.wrong or size == damage.at):
+                size = size if damage.wrong else self._size_before_damage
+                self._overwrite(file, replace(damage, wrong=damage.sound), size)
+
+    def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
+        self.tree.sync(file, self.tree.moment)
+        file.content.write(damage.at, damage.wrong)
+        file.content.resize(size)
+
+
+def _without_padding(content: Content) -> bytes:
+    blocks = content.used_blocks()
+    return content.read(0, blocks[-1] + BLOCK).rstrip(b"\0") if blocks else b""
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'s' * (number != 1)}"
