@@ -115,7 +115,9 @@ def _short(report: Report) -> str:
     plan = report.record.plan
     if plan is None:
         return run_name(report.record)
-    return clean(f"{plan.spec.target} {plan.spec.workload} {','.join(plan.spec.nemeses) or 'none'}")
+    return clean(
+        f"{plan.spec.target} {plan.spec.workload} {','.join(plan.spec.asked_nemeses) or 'none'}"
+    )
 
 
 def _worst_first(report: Report) -> int:

@@ -184,7 +184,12 @@ def to_markdown(suite: Suite, out: Path) -> str:
     rows += [""] if rows else []
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
     for it in suite.combinations:
-        cells = (it.spec.target, it.spec.workload, ",".join(it.spec.nemeses) or "none", it.options)
+        cells = (
+            it.spec.target,
+            it.spec.workload,
+            ",".join(it.spec.asked_nemeses) or "none",
+            it.options,
+        )
         rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(it)} |")
     return "\n".join([*rows, "", ""])
 

@@ -206,6 +206,8 @@ def spec_command(spec: RunSpec) -> str:
             continue
         if declared.name == "nodes" and spec.names:
             value = ",".join(spec.names)
+        if declared.name == "nemeses":
+            value = spec.asked_nemeses
         if declared.name == "yes" or (declared.name == "nodes" and spec.hosts):
             continue  # A copied command must ask again. The hosts are the nodes.
         derived = declared.name == "target" and (spec.client or spec.sql)
@@ -236,7 +238,7 @@ def options_line(plan: Plan) -> str:
         f"seed {spec.seed}",
         spec.target,
         spec.workload,
-        ",".join(spec.nemeses) or "no faults",
+        ",".join(spec.asked_nemeses) or "no faults",
         plan.runtime,
         counted(len(plan.nodes), "node"),
         counted(spec.concurrency, "client"),

@@ -273,6 +273,19 @@ class RunSpec:
     )
     given: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
     """The names of the fields that the user has set, even if to their defaults."""
+    from_all: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    """The nemeses that ``all`` has added on real nodes. Read them through :attr:`optional`."""
+
+    @property
+    def optional(self) -> tuple[str, ...]:
+        """The nemeses that get a fault only if there is time. Empty if some were removed."""
+        return self.from_all if {*self.from_all} <= {*self.nemeses} else ()
+
+    @property
+    def asked_nemeses(self) -> tuple[str, ...]:
+        """The nemeses, with ``all`` in place of the :attr:`optional` ones."""
+        named = tuple(it for it in self.nemeses if it not in self.optional)
+        return ("all", *named) if self.optional else named
 
     @property
     def is_remote(self) -> bool:
@@ -287,8 +300,8 @@ class RunSpec:
     @property
     def name(self) -> str:
         """The name of the run's folder, made of its workload and its faults."""
-        nemeses = "+".join(item.replace(":", "-") for item in self.nemeses) or "none"
-        if len(self.nemeses) > 6:
+        nemeses = "+".join(item.replace(":", "-") for item in self.asked_nemeses) or "none"
+        if len(self.asked_nemeses) > 6:
             nemeses = f"{len(self.nemeses)}-nemeses"
         return f"{self.workload}-{nemeses}"
 

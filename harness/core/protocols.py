@@ -21,6 +21,7 @@ from harness.core.cluster import Cluster, Link, Place, ServerSpec
 from harness.core.effects import EffectLog, EffectSpan
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.machine_clocks import MachineClock
+from harness.core.observations import Observations
 from harness.core.operations import Call, Completion, History
 from harness.core.reference_counts import ReferenceCounts
 from harness.core.values import Value
@@ -488,6 +489,8 @@ class FaultContext:
     """``burst(node, clients, calls=1)`` lets additional clients call a node. It does not wait."""
     effects: EffectLog = field(default_factory=EffectLog)
     """Records what the fault does. Kills, pauses, cuts and disk faults of ``cluster`` go here."""
+    seen: Observations = field(default_factory=Observations)
+    """What the run has seen of the system, such as acknowledged writes and failover times."""
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""
@@ -518,11 +521,18 @@ class FaultContext:
         return None if status is None else status.node
 
     async def leading(self, timeout_s: float = 1.0) -> NodeStatus | None:
-        """The status that the leader reports. None if there is no leader."""
+        """The status that the leader reports. None if there is no leader.
+
+        If the system reports no terms, ``term`` counts the leaders that the run has seen.
+        """
         if not self.led:
             return None
         statuses = await cast(HasLeader, self.target).statuses(self.cluster, timeout_s)
         leaders = [status for status in statuses.values() if status.role == "leader"]
+        if not any(it.term for it in statuses.values()):
+            named = {node: node if it in leaders else it.leader for node, it in statuses.items()}
+            terms = self.seen.succession.terms(named, len(self.cluster.nodes))
+            leaders = [replace(it, term=terms[it.node]) for it in leaders]
         return max(leaders, key=lambda status: status.term, default=None)
 
     def take(self, what: str, things: Iterable[Any]) -> None:

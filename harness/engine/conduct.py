@@ -41,6 +41,7 @@ from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
+from harness.engine.extra_calls import ExtraCalls
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
@@ -210,6 +211,7 @@ async def conduct(
         if isinstance(target, HoldsResources) and plan.script is None:
             await target.connect_clients(cluster, plan.clients)
         injector = Injector(cluster, target, run.nemeses, journal)
+        injector.seen.sets_pace = style.paced
         journal.begin_load(run.workload.model, run.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
@@ -379,7 +381,7 @@ async def _load(
     async with task_group() as group:
         faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)
         nemesis = group.create_task(faults, name="nemesis")
-        clients = []
+        clients, workers = [], []
         for thread, node in enumerate(nodes):
             worker = Worker(
                 thread=thread,
@@ -404,6 +406,10 @@ async def _load(
                 injector.on_begun, injector.on_ending = last.begun, last.ending
             calls = worker.run(spec.time_limit_s, injector.needs_load, load.stop.is_set)
             clients.append(group.create_task(calls, name=f"client {thread}"))
+            workers.append(worker)
+        if by_time:
+            extra = ExtraCalls(workers, group)
+            injector.burst, injector.seen.read_back = extra.burst, extra.read_back
         if watch is not None:
             watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
             await asyncio.wait([nemesis, *clients])

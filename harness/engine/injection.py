@@ -27,6 +27,7 @@ from harness.core.faults import (
     Proof,
     unless_contradicted,
 )
+from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
@@ -84,10 +85,12 @@ class Injector:
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
     _left_out: int = 0
     _in_force: set[str] = field(default_factory=set)
+    seen: Observations = field(init=False)
     _time: Overtime = field(init=False)
 
     def __post_init__(self) -> None:
         self._time = Overtime(self.journal.now)
+        self.seen = Observations(self.journal.operations, self.journal.now)
 
     def stop(self) -> None:
         """Ends all active faults early. No further faults begin."""
@@ -199,7 +202,15 @@ class Injector:
         log, kind = EffectLog(self.journal.now), step.fault.kind
         cluster = Recorder(self.cluster, log).cluster
         context = FaultContext(
-            cluster, self.target, step.id, self.claims, traffic, self._time.left_s, self.burst, log
+            cluster,
+            self.target,
+            step.id,
+            self.claims,
+            traffic,
+            self._time.left_s,
+            self.burst,
+            log,
+            self.seen,
         )
         record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, {}, _NOT_YET, _NOT_YET)
         self._in_force.add(step.id)

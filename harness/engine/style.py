@@ -22,6 +22,7 @@ class Style:
         probes: whether clients read what was just written, and write when a fault begins or ends.
         reads_everywhere: whether the final reads ask every node, with one client for each.
         checks_service: whether outages are searched, and every kind of call must work again.
+        paced: whether faults in rounds follow the speed of the system, instead of fixed times.
     """
 
     real_time: bool = True
@@ -30,6 +31,7 @@ class Style:
     probes: bool = True
     reads_everywhere: bool = True
     checks_service: bool = True
+    paced: bool = True
 
     async def compute(self, work: Callable[..., T], *arguments: object) -> T:
         """Does work that may take seconds. In real time, agents get their heartbeats meanwhile."""
@@ -38,6 +40,12 @@ class Style:
 
 REAL = Style()
 SIMULATED = Style(
-    False, exact=True, routes=False, probes=False, reads_everywhere=False, checks_service=False
+    False,
+    exact=True,
+    routes=False,
+    probes=False,
+    reads_everywhere=False,
+    checks_service=False,
+    paced=False,
 )
 """Stored simulations must repeat exactly, so these values never change."""

@@ -480,8 +480,6 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
             return None if reason is None else f"{reason}; or use --runtime sim"
         case "steady":
             return "only a simulated network has no jitter (--runtime sim)"
-        case "shuffle":
-            return "only a simulated network can reorder whole messages (--runtime sim)"
         case "message":
             return "only a simulated network can cut between two messages (--runtime sim)"
         case _:

@@ -237,7 +237,7 @@ class Combination:
         return bool(self.words.get("valid") or self.words.get("invalid"))
 
     def __str__(self) -> str:
-        parts = (self.spec.target, self.spec.workload, ",".join(self.spec.nemeses) or "none")
+        parts = (self.spec.target, self.spec.workload, ",".join(self.spec.asked_nemeses) or "none")
         return " ".join((*parts, self.options)).strip()
 
 

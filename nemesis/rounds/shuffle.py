@@ -146,7 +146,7 @@ class ShuffleFault(SteeringFault):
 class Shuffle(Steering):
     """Delivers messages in a random order while leaders change and servers restart."""
 
-    name = capability = "shuffle"
+    name = "shuffle"
     letter = "SH"
     colour = "packet"
     injection = ShuffleFault

@@ -24,7 +24,7 @@ __all__ = ["SimCluster", "SimLoop", "SimRuntime"]
 CAPABILITIES = frozenset(
     {"partition", "kill", "power", "pause", "clock", "slow", "loss"}
     | {"duplicate", "reorder", "corrupt", "rate", "late", "disk", "reject", "io", "message"}
-    | {"membership", "transfer", "snapshot", "steady", "shuffle"}
+    | {"membership", "transfer", "snapshot", "steady"}
 )
 
 

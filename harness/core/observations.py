@@ -1,0 +1,67 @@
+"""What a run sees of a system from outside. Faults use it instead of the system's internals."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import takewhile
+
+from harness.core.operations import OR_PEER, Operation, is_answer
+
+
+@dataclass(slots=True)
+class Succession:
+    """Numbers the leaders of a system that reports no terms, in the order of their appearance."""
+
+    _numbers: dict[str, int] = field(default_factory=dict)
+    _last: int = 0
+
+    def terms(self, named: Mapping[str, str | None], nodes: int) -> dict[str, int]:
+        """The number of each node that names itself, given the leader that each node names.
+
+        A node that does not answer keeps its number, because it may return as an old leader. It
+        gets a new one when a majority follows it again.
+        """
+        followers = Counter(named.values())
+        for node in sorted(named, key=lambda it: followers[it]):
+            is_back = 2 * followers[node] > nodes and self._numbers.get(node) != self._last
+            if named[node] != node:
+                self._numbers.pop(node, None)
+            elif node not in self._numbers or is_back:
+                self._last = self._numbers[node] = self._last + 1
+        return {node: it for node, it in self._numbers.items() if node in named}
+
+
+@dataclass(slots=True)
+class Observations:
+    """The observations that all faults of a run share.
+
+    Attributes:
+        operations: the operations that have ended, in the order of their ends.
+        now: returns the time since the start of the load, in nanoseconds.
+        sets_pace: whether faults wait for what they observe, instead of for fixed times.
+        read_back: ``read_back(nodes, keys)`` lets additional clients read this number of the last
+            changed keys at each of the nodes. It does not wait.
+        failovers_s: how long each observed failover took.
+        fails_over: False if the run has waited for a failover in vain.
+    """
+
+    operations: Sequence[Operation] = ()
+    now: Callable[[], int] = int
+    sets_pace: bool = False
+    read_back: Callable[[Collection[str], int], None] = lambda *_: None
+    failovers_s: list[float] = field(default_factory=list)
+    fails_over: bool = True
+    succession: Succession = field(default_factory=Succession)
+
+    def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
+        """The writes that began after ``since_ns`` and that the nodes answered, the last first."""
+        recent = takewhile(lambda it: (it.end or since_ns) >= since_ns, reversed(self.operations))
+        return (it for it in recent if is_acknowledged(it, nodes, since_ns))
+
+
+def is_acknowledged(it: Operation, nodes: Collection[str], since_ns: int) -> bool:
+    """Whether this is a write that began after ``since_ns``, and that one of the nodes answered."""
+    there = (it.node or "").removesuffix(OR_PEER) in nodes and it.start >= since_ns
+    return there and it.call.function.changes and is_answer(it.outcome, it.error)

@@ -1,0 +1,58 @@
+"""The calls that faults ask for, in runs on real nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+
+from harness.core.operations import Call, Outcome
+from harness.core.steps import changed_keys, read_of
+from harness.engine.clients import Worker
+
+MOST_OPEN = 60
+"""The most additional calls at a time, because each needs a connection and often a thread."""
+RECENT = 500
+"""How many of the last operations are searched for changed keys."""
+
+
+@dataclass(slots=True)
+class ExtraCalls:
+    """Starts additional clients in ``tasks``. They are processes of the first ``workers``."""
+
+    workers: Sequence[Worker]
+    tasks: asyncio.TaskGroup
+
+    def _room(self) -> int:
+        return MOST_OPEN + len(self.workers) - len(self.workers[0].journal.open)
+
+    def burst(self, node: str, clients: int, calls: int = 1) -> None:
+        """See :attr:`FaultContext.burst`. Of the first two threads, one is usually a writer."""
+        self.workers[:2][-1].burst(node, min(clients, self._room()), calls)
+
+    def read_back(self, nodes: Collection[str], keys: int) -> None:
+        """See :attr:`Observations.read_back`.
+
+        The load soon leaves a key, and a snapshot may repair a node before the final reads.
+        """
+        if self.workers[0].is_running and self._room() > 0:
+            reads = [*islice(dict.fromkeys(self._reads()), keys)]
+            for node in nodes:
+                self.tasks.create_task(self._read(node, reads))
+
+    def _reads(self) -> Iterator[Call]:
+        worker = self.workers[0]
+        for it in reversed(worker.journal.operations[-RECENT:]):
+            if it.outcome is not Outcome.OK:
+                continue
+            if (read_by := it.call.function.read_by) in worker.workload.functions:
+                yield Call(read_by, it.call.key)
+            elif keys := changed_keys(it.call):
+                yield read_of(keys)
+
+    async def _read(self, node: str, reads: Sequence[Call]) -> None:
+        async with self.workers[0].guest(node) as send:
+            for call in reads:
+                if (await send(call)).outcome is not Outcome.OK:
+                    return
