@@ -13,6 +13,7 @@ from harness.core.clock import here
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, Proof
+from harness.core.power import tracker_of
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
@@ -118,9 +119,16 @@ class PowerFault(KillFault):
         self.lost_bytes += lost
 
     async def prove(self, context: FaultContext) -> Proof:
-        """Checks that the servers are still down. Also reports how many bytes were lost."""
-        lost = self.lost_bytes
-        return (await super().prove(context)).plus(f"; {lost} unsynced bytes lost", lost_bytes=lost)
+        """Checks that the servers are still down. Also reports what they have lost."""
+        proof, size = await super().prove(context), self.lost_bytes
+        if (disks := tracker_of(context.cluster)) is None:
+            return proof.plus(f"; {size} unsynced bytes lost", lost_bytes=size)
+        losses = {node: await disks.last_loss(node) for node in context.cluster.nodes}
+        if all(it is None for it in losses.values()):
+            words = "no server has written to its data folder, so nothing could be lost"
+            return Proof(False, words, proof.figures)
+        lost = [f"; {node} lost {losses[node]}" for node in self.down if losses[node]]
+        return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
 
 
 class Kill(Family):

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent import PROTOCOL, abilities, linux, machines
-from harness.agent.disk import copies, disks
+from harness.agent.disk import copies, disks, temporary
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import rules
 from harness.agent.network.bridge import MAX_NODES, Bridge, address
@@ -318,6 +318,8 @@ class Agent:
     # -- servers ---------------------------------------------------------------------------------
 
     def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
+        if self._bridge is not None:
+            env = {**temporary.variables(self._machine(node).node), **env}
         return {"pid": processes.spawn(self._machine(node), argv, env)}
 
     async def _do_kill(self, node: str) -> None:
@@ -402,6 +404,14 @@ class Agent:
         self._ask_disk(node, "fail_syncs")
         await killing
         return {"lost": self._ask_disk(node, "lose_power")}
+
+    def _do_last_loss(self, node: str) -> Answer:
+        return {"words": self._ask_disk(node, "last_loss")}
+
+    def _do_end_set_up(self) -> None:
+        if self._disks is not None:
+            for node in self._disks.mount_points:
+                self._disks.ask(node, "end_set_up")
 
     def _do_listing(self) -> Answer:
         if self._disks is None:

@@ -20,6 +20,7 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
 from harness.core.operations import function
 from harness.core.plan import Plan
+from harness.core.power import tracker_of
 from harness.core.protocols import (
     ChecksClient,
     Client,
@@ -339,6 +340,8 @@ async def start(
         watch = group.create_task(_fail_if_server_exits(cluster))
         await await_ready(cluster, target, limit_s, note)
         watch.cancel()
+    if disks := tracker_of(cluster):
+        await disks.end_set_up()
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):
         # A server that a fault has killed no longer shows how it reaches the others.
         with suppress(HarnessError):  # A run without faults of links may have no firewall.

@@ -8,11 +8,13 @@ checks rely on the links being cut during the whole span.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
 from harness.core.cluster import Cluster, DiskTrouble, HasDisks, Link
 from harness.core.effects import Effect, EffectLog, EffectSpan
+from harness.core.power import tracker_of
 from harness.engine.views import view_of
 
 T = TypeVar("T")
@@ -55,6 +57,10 @@ class Recorder:
             self._log.end(kind, (node,))
         result = await act(node, *more, **named)
         self._log.spans += [EffectSpan(it, (node,), (), at_ns) for it in BEGINS.get(name, ())]
+        if name == "power_off" and (disks := tracker_of(self.cluster)):
+            place = len(self._log.spans) - 1
+            lost = await disks.last_loss(node) or ""
+            self._log.spans[place] = replace(self._log.spans[place], detail=lost)
         return result
 
     async def _cut(

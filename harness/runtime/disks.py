@@ -49,6 +49,13 @@ class Disks:
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)
 
+    async def end_set_up(self) -> None:
+        await self._agent.request("end_set_up")
+
+    async def last_loss(self, node: str) -> str | None:
+        words: str | None = (await self._agent.request("last_loss", node=node))["words"]
+        return words
+
 
 async def mount(agent: Agent, inside: Mapping[str, str]) -> str:
     """Mounts a separate disk for each node at the path ``inside[node]``, which is an empty folder.
@@ -62,7 +69,7 @@ async def mount(agent: Agent, inside: Mapping[str, str]) -> str:
     return f"disks: a file system in memory for each node's {DATA}"
 
 
-async def save_listing(agent: Agent, folder: Path) -> None:
+async def save_listing(agent: Agent, folder: Path, prefix: str = f"{DATA}/") -> None:
     """Writes a list of the files on each node's disk to the node's home.
 
     Does nothing if the agent has ended.
@@ -70,5 +77,5 @@ async def save_listing(agent: Agent, folder: Path) -> None:
     with suppress(EnvironmentFailure, OSError):
         answer = await agent.request("listing")
         for node, files in answer["nodes"].items():
-            lines = [f"{size:>12}  {path}" for path, size in files]
+            lines = [f"{size:>12}  {prefix}{path}" for path, size in files]
             (folder / node / LISTING).write_text("".join(f"{line}\n" for line in lines))

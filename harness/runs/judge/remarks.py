@@ -9,14 +9,16 @@ from harness.core.last_words import panics
 from harness.core.replicas import difference_words, final_differences
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
-from harness.core.verdict import REMARK, CheckResult
+from harness.core.verdict import REMARK, CheckResult, gravest
+from harness.runs.judge.lost_files import lost_files
 
 MOST_PANICS = 10
 
 
 def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...]:
-    """Sentences about the longest outage, replicas that differ, and panics in the logs."""
-    found = [str(it.figures.get(REMARK, "")) for it in results]
+    """Sentences about lost files, the longest outage, replicas that differ, and panics."""
+    found = lost_files(record, worst[1]) if (worst := gravest(results)) else []
+    found += [str(it.figures.get(REMARK, "")) for it in results]
     anomalies = [it for result in results for it in result.anomalies]
     if all(it.kind not in (findings.DIVERGED, findings.MISSING) for it in anomalies):
         found.append(difference_words(final_differences(record.history.operations, SECOND)))

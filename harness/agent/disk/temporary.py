@@ -1,0 +1,42 @@
+"""Gives each node in a namespace its own folder for temporary files.
+
+The folders are in a private /dev/shm, so the kernel removes them with the cluster. Their paths are
+short enough for Unix sockets. /tmp stays as it is, because the user's programs may be there.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from harness.agent import linux
+
+_MEMORY = "/dev/shm"
+_MS_BIND = 0x1000
+
+
+@functools.cache
+def variables(node: str) -> dict[str, str]:
+    """The environment that names a node's folder. The agent must have its own mount namespace."""
+    if not Path(_MEMORY).is_dir():
+        return {}
+    _mount()
+    folder = tempfile.mkdtemp(prefix=f"{node}-", dir=_MEMORY)
+    Path(folder).chmod(0o1777)  # A server may change its user.
+    return {"TMPDIR": folder}
+
+
+@functools.cache
+def _mount() -> None:
+    """Replaces /dev/shm. What is in it stays visible, because it may be the folder of the run."""
+    original = os.open(_MEMORY, os.O_RDONLY)
+    linux.mount("tmpfs", _MEMORY, "tmpfs", linux.MS_NOSUID_NODEV)
+    for entry in Path(f"/proc/self/fd/{original}").iterdir():
+        with suppress(OSError, UnicodeError):  # Other programs remove their files at any time.
+            place = Path(_MEMORY, entry.name)
+            place.mkdir() if entry.is_dir() else place.touch()
+            linux.mount(str(entry), str(place), "none", _MS_BIND | linux.MS_REC)
+    os.close(original)

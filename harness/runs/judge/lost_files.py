@@ -1,0 +1,34 @@
+"""Says which files the power losses before a violation have changed."""
+
+from __future__ import annotations
+
+from math import inf
+
+from harness.core.circumstances import end_of, named_by, shows_data
+from harness.core.faults import Effect
+from harness.core.run import RunRecord
+from harness.core.verdict import Anomaly
+
+SHOWN = 3
+
+
+def lost_files(record: RunRecord, anomaly: Anomaly) -> list[str]:
+    """A sentence for each node's power loss that is closest to an anomaly.
+
+    This is the first one after the writes that the anomaly names. Without such writes, it is the
+    last one before the anomaly.
+    """
+    spans = [(it, fault.id) for fault in record.faults for it in fault.spans(Effect.POWER_LOST)]
+    if not (losses := [it for it in spans if it[0].detail]):
+        return []
+    named = named_by(record, anomaly)
+    until = max([*map(end_of, named), anomaly.at_ns or 0]) or inf
+    losses = sorted((it for it in losses if it[0].start_ns <= until), key=lambda it: it[0].start_ns)
+    written = max((it.start for it in named if not shows_data(it)), default=inf)
+    after = [it for it in losses if written < (it[0].end_ns or inf)]
+    found: dict[str, str] = {}
+    for span, fault in after or reversed(losses):
+        for node in span.nodes:
+            found.setdefault(node, f"The power loss of {node} ({fault}) undid {span.detail}.")
+    nodes = [it for it in found if it in anomaly.nodes] or [*found]
+    return [found[it] for it in sorted(nodes[:SHOWN])]
