@@ -38,6 +38,8 @@ class Behaviour:
         bytes_per_s: the rate limit. 0 means no limit.
         holds: whether packets wait, in order, until the agent releases them or ``holds`` becomes
             false.
+        answers, answer_share, ports: on a link from :data:`CLIENTS`, what happens to which share of
+            the answers from these ports (:mod:`harness.agent.network.answers`).
     """
 
     delay_ns: int = 0
@@ -49,6 +51,9 @@ class Behaviour:
     late_ns: int = 0
     bytes_per_s: int = 0
     holds: bool = False
+    answers: str = ""
+    answer_share: float = 0.0
+    ports: Collection[int] = ()
 
 
 @dataclass(frozen=True)

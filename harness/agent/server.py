@@ -386,6 +386,12 @@ class Agent:
     def _do_stall(self, node: str, chance: float, spared: list[str]) -> Answer:
         return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
 
+    def _do_hold_syncs(self, node: str, on: bool) -> None:
+        self._ask_disk(node, "hold", on=on)
+
+    def _do_syncs(self, node: str) -> Answer:
+        return dict(self._ask_disk(node, "syncs"))
+
     def _do_repair(self, node: str) -> None:
         self._ask_disk(node, "repair")
 

@@ -85,6 +85,9 @@ class LinkBehaviour:
         bytes_per_s: the rate limit. 0 means no limit.
         holds: whether the link holds all messages back. They are delivered in order when this ends,
             or earlier by :meth:`HoldsPackets.let_go`.
+        answers, answer_share: what happens to this share of the answers on a link from
+            :data:`CLIENTS`: ``late`` (by ``late_ns``), ``lost`` or ``reset``. Such a link has no
+            other behaviour, and needs the capability ``answers``.
     """
 
     delay_ns: int = 0
@@ -97,6 +100,8 @@ class LinkBehaviour:
     late_ns: int = 0
     bytes_per_s: int = 0
     holds: bool = False
+    answers: str = ""
+    answer_share: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +111,8 @@ class LinkCounts:
     The counts begin at the start of the cluster. ``delayed`` packets had a delay or jitter, and
     ``limited`` packets waited because of the rate limit. ``held`` packets arrived while the link
     held all packets back. ``released`` is the number of held packets that were delivered later, and
-    ``waited_ns`` is the sum of their waiting times.
+    ``waited_ns`` is the sum of their waiting times. A link from :data:`CLIENTS` counts the answers
+    that were ``delayed``, ``lost`` or ``reset``.
     """
 
     delayed: int = 0
@@ -118,6 +124,7 @@ class LinkCounts:
     held: int = 0
     released: int = 0
     waited_ns: int = 0
+    reset: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -438,6 +445,17 @@ class StallsDisks(Protocol):
             The point at which the server has stalled, such as ``between create snap and remove
             snap``. None if it has not stalled. With a ``chance`` of 0, the disk forgets the point.
         """
+
+
+@runtime_checkable
+class HoldsSyncs(Protocol):
+    """A :class:`DiskControl` that can keep syncs from ending."""
+
+    async def hold_syncs(self, node: str, *, on: bool) -> None:
+        """Holds all syncs of a disk, or lets them succeed. Those of a killed server are lost."""
+
+    async def syncs(self, node: str) -> tuple[int, int]:
+        """How many syncs of a disk were held, and how many have succeeded, since its start."""
 
 
 @runtime_checkable

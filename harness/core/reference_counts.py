@@ -19,6 +19,8 @@ when clients call it again.
 """
 NO_WRITES = "only reads"
 """The kind for nodes at which clients only repeat their last read."""
+NO_SAMPLES = "no samples"
+"""The kind for nodes whose answers may get lost, so that the engine must not ask for the leader."""
 MAY_EXIT = "may exit"
 """The kind for servers that have a reason to exit until the fault ends, such as a full disk.
 

@@ -32,6 +32,7 @@ from harness.core.protocols import (
     Workload,
     capability_of,
 )
+from harness.core.reference_counts import NO_SAMPLES
 from harness.core.remote import CanBeLost
 from harness.core.replicas import SETTLED_NS
 from harness.core.service import services
@@ -216,7 +217,7 @@ async def conduct(
         journal.begin_load(run.workload.model, run.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
-        observers = [asyncio.create_task(_sample(cluster, target, journal), name="sampler")]
+        observers = [asyncio.create_task(_sample(cluster, target, injector), name="sampler")]
         exits = Exits(injector, exact=style.exact)
         processes, starvation = None, Starvation()
         if style.real_time:
@@ -425,11 +426,13 @@ async def _stop_on_finding(watch: Watch, journal: Journal, load: Load) -> None:
     load.end()
 
 
-async def _sample(cluster: Cluster, target: Target, journal: Journal) -> None:
+async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
     if not isinstance(target, HasLeader):
         return
     while True:
-        journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
+        while injector.claims.of(NO_SAMPLES).by_fault:
+            await asyncio.sleep(SAMPLE_PERIOD_S / 10)
+        injector.journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
         await asyncio.sleep(SAMPLE_PERIOD_S)
 
 

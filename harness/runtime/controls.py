@@ -40,7 +40,7 @@ from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
-SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late"))
+SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late", "answers"))
 TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit")
 _PROBE_TRIES = 3
 """How many datagrams a probe sends over a link at most. One could be lost in a full buffer."""
@@ -93,6 +93,8 @@ def _combined(behaviours: Sequence[LinkBehaviour]) -> LinkBehaviour:
         late_ns=max(it.late_ns for it in behaviours),
         bytes_per_s=min((it.bytes_per_s for it in behaviours if it.bytes_per_s), default=0),
         holds=any(it.holds for it in behaviours),
+        answers=max(it.answers for it in behaviours),
+        answer_share=max(it.answer_share for it in behaviours),
     )
 
 
@@ -134,7 +136,8 @@ class LinkFaults:
 
         Returns the behaviour of each changed link, in which the changes of all faults are combined.
         """
-        check_nodes(itertools.chain(*links), self._nodes)
+        ends = (it[1:] if it[0] == CLIENTS and how.answers else it for it, how in links.items())
+        check_nodes(itertools.chain(*ends), self._nodes)
         self._behaviours[owner] = links
         return combined_behaviours(self._behaviours.values())
 

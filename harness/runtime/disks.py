@@ -46,6 +46,13 @@ class Disks:
         at: str | None = answer["at"]
         return at
 
+    async def hold_syncs(self, node: str, *, on: bool) -> None:
+        await self._agent.request("hold_syncs", node=node, on=on)
+
+    async def syncs(self, node: str) -> tuple[int, int]:
+        answer = await self._agent.request("syncs", node=node)
+        return answer["held"], answer["finished"]
+
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)
 

@@ -12,7 +12,7 @@ The agent sends requests as JSON. There are four kinds:
 The answer is always a list with one object for each receiving node. The object maps a sender's
 name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
 ``corrupted``, ``limited`` by the rate, ``held`` and ``released``. ``waited_ns`` is the total time
-for which the released packets were held.
+for which the released packets were held. The counts of the clients are about the answers to them.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ from functools import partial
 from typing import Any
 
 from harness.agent.helper import Action, Timers, serve
-from harness.agent.machines import Behaviour
+from harness.agent.machines import CLIENTS, Behaviour
+from harness.agent.network.answers import Answers
 from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.network.packet_corruption import with_checksum, with_flipped_bit
 
@@ -182,6 +183,11 @@ class _NodeQueue(IncomingLinks):
         for each in (self._queue, self._raw4, self._raw6):
             each.setblocking(False)
         self._timers = timers
+        self._answers = Answers(self._send_verdict, timers, random.random)
+
+    def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
+        super().set_behaviours(behaviours, now_ns)
+        self._answers.obey(behaviours.get(CLIENTS, Behaviour()))
 
     def receive(self) -> None:
         """Handles the packets that have arrived in the queue."""
@@ -193,6 +199,9 @@ class _NodeQueue(IncomingLinks):
                     self._handle(packet, now)
 
     def _handle(self, packet: Packet, now_ns: int) -> None:
+        if self.senders.get(addresses(packet.family, packet.payload)[1]) == CLIENTS:
+            self._answers.handle(packet, now_ns, self.counts[CLIENTS])
+            return
         source = self.senders.get(packet.source, "")
         fate = self.decide(source, len(packet.payload), now_ns)
         if fate.delay_ns is None:

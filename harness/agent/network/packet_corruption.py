@@ -27,7 +27,7 @@ def ones_complement_sum(data: bytes) -> int:
     return int.from_bytes(data + bytes(len(data) % 2), "big") % _MODULUS
 
 
-def _ip_header(packet: Packet) -> tuple[int, int, bytes]:
+def ip_header(packet: Packet) -> tuple[int, int, bytes]:
     """The length of the IP header, the protocol that follows it, and both addresses."""
     data = packet.payload
     if packet.family == socket.AF_INET6:
@@ -38,7 +38,7 @@ def _ip_header(packet: Packet) -> tuple[int, int, bytes]:
 def with_checksum(packet: Packet) -> bytes:
     """The packet's bytes with a complete checksum, as a network card would send them."""
     data = packet.payload
-    header_end, protocol, addresses = _ip_header(packet)
+    header_end, protocol, addresses = ip_header(packet)
     at = header_end + _CHECKSUM_OFFSET.get(protocol, 0)
     if not packet.partial_checksum or at == header_end or len(data) < at + 2:
         return data
@@ -54,7 +54,7 @@ def with_flipped_bit(packet: Packet, uniform: Callable[[], float]) -> bytes:
     ``uniform`` returns a random number in [0, 1).
     """
     data = bytearray(with_checksum(packet))
-    header_end, _, _ = _ip_header(packet)
+    header_end, _, _ = ip_header(packet)
     if len(data) > header_end:
         bit = int(uniform() * (len(data) - header_end) * 8)
         data[header_end + bit // 8] ^= 1 << bit % 8

@@ -17,15 +17,16 @@ from __future__ import annotations
 import socket
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import asdict
 from pathlib import Path
 
 from harness.agent import linux
 from harness.agent.helper import Helper
-from harness.agent.machines import Behaviour, Link, Machine
+from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import nfqueue, rules
 from harness.agent.network.ruleset import Rules, Senders, uses_ipv6
+from harness.agent.network.sockets import ServerSockets
 from harness.agent.tools import ToolFailed
 
 Counts = dict[Link, Counter[str]]
@@ -70,6 +71,8 @@ class Shaper:
         self._rules: Rules | None = None
         self._helper: Helper | None = None
         self._links: Mapping[Link, Behaviour] = {}
+        self._written: Mapping[Link, str] | None = None
+        """The current firewall rules, or None if they must be written again."""
         self._counts: Counts = {}
         """The counts of the current helper, as of its last answer."""
         self._earlier_counts: Counts = {}
@@ -92,6 +95,9 @@ class Shaper:
         wanted: dict[str, dict[str, object]] = {node: {} for node in self._machines}
         for (source, to), behaviour in links.items():
             fields = {name: value for name, value in asdict(behaviour).items() if value}
+            if source == CLIENTS:
+                with suppress(OSError):  # Without ports, the fault reports that it hit nothing.
+                    fields["ports"] = sorted(ServerSockets(self._machines[to]).ports)
             wanted[to][source] = fields
         names = {address: node for node, own in self._senders.items() for address in own}
         # The helper must know the behaviours before the rules send packets to it.
@@ -101,7 +107,11 @@ class Shaper:
             # The helper had died. This starts another one.
             self._ask(names)
         self._ask(list(wanted.values()))
-        queueing.set(dict.fromkeys(links, "queue"))
+        verdicts = {it: rules.ANSWERS if it[0] == CLIENTS else "queue" for it in links}
+        if verdicts != self._written:
+            self._written = None
+            queueing.set(verdicts)
+            self._written = verdicts
 
     def release(self, link: Link, packets: int | None) -> None:
         """Forwards packets that a link holds, the oldest first.
@@ -168,7 +178,7 @@ class Shaper:
         if self._helper is not None:
             self.counts()
             self._end()
-        self._machines[machine.node] = machine
+        self._machines[machine.node], self._written = machine, None
         if self._rules is not None:
             self._rules.reattach(machine)
 
@@ -182,7 +192,7 @@ class Shaper:
 
     def move(self, senders: Senders) -> None:
         """Updates the helper and the firewall rules after addresses have changed."""
-        self._senders = senders
+        self._senders, self._written = senders, None
         if self._rules is not None:
             self._rules.senders = senders
             self.shape(self._links)
@@ -195,6 +205,7 @@ class Shaper:
     def remove(self) -> None:
         """Removes the firewall rules. This is only necessary in containers that continue to run."""
         if self._rules is not None:
+            self._written = None
             self._rules.remove()
 
     def _start(self) -> Helper:

@@ -28,6 +28,8 @@ CUT, SHAPE = "cut", "shape"
 Packets pass the rules for shaping first. So if a link is cut while a packet waits in the queue, the
 packet is dropped afterwards.
 """
+ANSWERS = "answers"
+"""The verdict that puts the TCP packets *to* a sender into the queue."""
 QUEUE = 7411
 """The number of the packet queue. It is the same in every node's network namespace."""
 
@@ -93,7 +95,7 @@ class Nft:
         priority = -150 if purpose == SHAPE else -10
         chains = "".join(
             f"  chain {it} {{ type filter hook {it} priority {priority}; }}\n"
-            for it in _hooks(self.guard)
+            for it in _hooks(self.guard, purpose)
         )
         if self.guard.lease:
             chains += f"  set leased {{ type ipv{self.version}_addr; flags timeout; }}\n"
@@ -105,6 +107,12 @@ class Nft:
         tcp = "ip protocol tcp" if self.version == 4 else "meta l4proto tcp"
         rules = [f"icmpv6 type {it} accept" for it in _NEIGHBOUR_DISCOVERY if self.version == 6]
         rules += [f"tcp {end}port {it} accept" for it in self.guard.spared for end in "sd"]
+        lease = f"{family} daddr @leased " if self.guard.lease else ""
+        rules += [
+            f"{lease}{family} daddr {{ {address} }} {tcp} queue num {QUEUE} bypass"
+            for _, address, verdict in verdicts
+            if verdict == ANSWERS
+        ]
         lines = []
         if self.guard.lease:
             rules.append(f"{family} saddr != @leased accept")
@@ -114,9 +122,10 @@ class Nft:
         rules += [
             f"{family} saddr {{ {address} }} {action.format(index, tcp=tcp)}"
             for index, address, verdict in verdicts
+            if verdict != ANSWERS
             for action in self._actions[verdict]
         ]
-        for chain in _hooks(self.guard):
+        for chain in _hooks(self.guard, purpose):
             lines.append(f"flush chain {table} {chain}")
             lines += [f"add rule {table} {chain} {it}" for it in rules if verdicts]
         return "".join(f"{it}\n" for it in lines)
@@ -154,6 +163,7 @@ class Iptables:
         "reject": ("-j QUORUM-{}", "-p tcp -j REJECT --reject-with tcp-reset", "-j DROP"),
         "count": ("-j QUORUM-{}",),
         "queue": (f"! -i lo -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
+        ANSWERS: (f"-p tcp -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
     }
     _tables: Mapping[str, str] = {CUT: "filter", SHAPE: "mangle"}
 
@@ -173,7 +183,7 @@ class Iptables:
         """
         chains = "".join(f":QUORUM-{index} - [0:0]\n" for index in range(senders))
         rules = "".join(f"-A QUORUM-{index}\n" for index in range(senders))
-        jumps = "".join(f"-I {it.upper()} 1 -j QUORUM\n" for it in _hooks(self.guard))
+        jumps = "".join(f"-I {it.upper()} 1 -j QUORUM\n" for it in _hooks(self.guard, purpose))
         body = f":QUORUM - [0:0]\n{chains}{rules}{jumps}"
         return f"*{self._tables[purpose]}\n{body}COMMIT\n"
 
@@ -193,7 +203,7 @@ class Iptables:
             start, stop = (time.strftime("%Y-%m-%dT%H:%M:%S", it) for it in times)
             lease = f"-m time --datestart {start} --datestop {stop} "
         rules += [
-            f"-A QUORUM -s {address} {lease}{action.format(index)}\n"
+            f"-A QUORUM -{'d' if verdict == ANSWERS else 's'} {address} {lease}{action.format(index)}\n"
             for index, address, verdict in verdicts
             for action in self._actions[verdict]
         ]
@@ -238,15 +248,16 @@ Tool = Union[Nft, Iptables]
 - ``build(purpose, senders)``: creates empty tables or chains, and a counter for each sender.
 - ``replace(purpose, verdicts)``: replaces all rules. Each rule is a tuple (index of the sender,
   addresses of the sender, verdict). Several addresses are separated by commas. The verdict is
-  ``drop``, ``reject`` (TCP packets get a reset, others are dropped), ``count`` or ``queue``.
+  ``drop``, ``reject`` (TCP packets get a reset, others are dropped), ``count``, ``queue`` or
+  :data:`ANSWERS`.
 - ``remove(printed)``: removes all that ``build`` has created, given what ``find_command()`` prints.
 - ``list_command(purpose)``: the command that prints the counters.
 - ``parse_counts(printed)``: reads (index of the sender, packets) from the output of that command.
 """
 
 
-def _hooks(guard: Guard) -> tuple[str, ...]:
-    return ("input", "forward") if guard.forwards else ("input",)
+def _hooks(guard: Guard, purpose: str) -> list[str]:
+    return ["input", *["forward"] * guard.forwards, *["output"] * (purpose == SHAPE)]
 
 
 def _tools(guard: Guard) -> list[Tool]:

@@ -160,9 +160,10 @@ def _too_few_writes(record: RunRecord) -> str:
 
 
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
-    """Whether a fault stopped at least this number of servers, or separated all of them."""
+    """Whether a fault silenced at least this number of servers, or separated all of them."""
     separated = len(nodes) > 1 and cut_links([fault]).issuperset(permutations(nodes, 2))
-    return separated or len(_silenced(fault).intersection(nodes)) >= number
+    silent = _silenced(fault).union(fault.nodes_with(Effect.ANSWERS_LOST))
+    return separated or len(silent.intersection(nodes)) >= number
 
 
 def _silenced(fault: FaultRecord) -> frozenset[str]:

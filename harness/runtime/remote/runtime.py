@@ -87,6 +87,8 @@ class RemoteRuntime(ABC):
         agents = self._surveyed()
         if capability in LINK_FAULTS and not agents.of_links:
             return "no agent controls the links"
+        if capability == "answers" and not all(it.site.direct for it in agents.of_links.values()):
+            return "clients do not reach the nodes directly"
         concerned = agents.of_links if capability in LINK_FAULTS else agents.of_server
         needed = ("cpu", "memory", "files") if capability == "resources" else (capability,)
         for node, connection in concerned.items():

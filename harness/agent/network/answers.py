@@ -1,0 +1,101 @@
+"""Delays, loses or resets the answers that a node sends to clients over TCP.
+
+An answer is a segment with data from a port on which the server listens. Handshakes and
+acknowledgements always pass, so requests still arrive. TCP would repair the loss of a single
+segment. So a hit applies to all further data of its connection.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from harness.agent.helper import Timers
+from harness.agent.machines import Behaviour
+from harness.agent.network.nfqueue import Packet, verdict
+from harness.agent.network.packet_corruption import ip_header, ones_complement_sum, with_checksum
+
+_TCP = struct.Struct(">HH8xBB6x")
+"""A TCP header without options: both ports, the length and the flags."""
+_SYN, _RST, _ACK = 0x02, 0x04, 0x10
+_COUNTERS = {"late": "delayed", "lost": "lost", "reset": "reset"}
+
+
+def as_reset(packet: Packet) -> bytes:
+    """A reset with the sequence number of a segment, which the receiver therefore accepts."""
+    at, _, _ = ip_header(packet)
+    head = bytearray(packet.payload[:at])
+    if packet.family == socket.AF_INET6:
+        struct.pack_into(">H", head, 4, _TCP.size)
+    else:
+        struct.pack_into(">H", head, 2, at + _TCP.size)
+        struct.pack_into(">H", head, 10, 0)
+        struct.pack_into(">H", head, 10, -ones_complement_sum(bytes(head)) % 0xFFFF)
+    tcp = packet.payload[at : at + 12] + struct.pack(">BB6x", _TCP.size << 2, _RST | _ACK)
+    return with_checksum(replace(packet, payload=bytes(head) + tcp, partial_checksum=True))
+
+
+@dataclass
+class _Hit:
+    """A connection that was hit, with its waiting segments."""
+
+    how: str
+    waiting: list[Packet] = field(default_factory=list)
+
+
+class Answers:
+    """Decides about the packets from one node to clients. ``send`` takes the verdicts."""
+
+    def __init__(
+        self, send: Callable[[bytes], None], timers: Timers, uniform: Callable[[], float]
+    ) -> None:
+        self._send, self._timers, self._uniform = send, timers, uniform
+        self._behaviour = Behaviour()
+        self._hits: dict[bytes, _Hit] = {}
+
+    def obey(self, behaviour: Behaviour) -> None:
+        """Sets the fault. At its end, late answers arrive and lost ones become resets.
+
+        Without these resets, a client without a time-out would wait for ever.
+        """
+        if behaviour.answers != self._behaviour.answers:
+            for connection in tuple(self._hits):
+                self._release(connection)
+        self._behaviour = behaviour
+
+    def handle(self, packet: Packet, now_ns: int, counts: Counter[str]) -> None:
+        """Forwards, holds or replaces a packet. Adds each new hit to ``counts``."""
+        connection, wanted = self._connection(packet), self._behaviour
+        if connection and connection not in self._hits and self._uniform() < wanted.answer_share:
+            self._hits[connection] = _Hit(wanted.answers)
+            counts[_COUNTERS[wanted.answers]] += 1
+            if wanted.answers == "late":
+                self._timers.add(now_ns + wanted.late_ns, lambda: self._release(connection))
+        hit = self._hits.get(connection)
+        if hit is None:
+            self._send(verdict(packet, True))
+        elif hit.how == "reset":
+            self._send(verdict(packet, True, as_reset(packet)))
+        else:
+            hit.waiting.append(packet)
+
+    def _connection(self, packet: Packet) -> bytes:
+        """The addresses and ports of an answer. Empty for all other packets."""
+        at, protocol, addresses = ip_header(packet)
+        segment = packet.payload[at:]
+        if protocol != socket.IPPROTO_TCP or len(segment) < _TCP.size:
+            return b""
+        port, _, length, flags = _TCP.unpack_from(segment)
+        connection = addresses + segment[:4]
+        if flags & _SYN:  # A new connection has the ports of an earlier one.
+            self._release(connection)
+        has_data = len(segment) > 4 * (length >> 4)
+        return connection if has_data and port in self._behaviour.ports else b""
+
+    def _release(self, connection: bytes) -> None:
+        if hit := self._hits.pop(connection, None):
+            for packet in hit.waiting:
+                self._send(verdict(packet, True, None if hit.how == "late" else as_reset(packet)))
