@@ -454,8 +454,8 @@ class HoldsSyncs(Protocol):
     async def hold_syncs(self, node: str, *, on: bool) -> None:
         """Holds all syncs of a disk, or lets them succeed. Those of a killed server are lost."""
 
-    async def syncs(self, node: str) -> tuple[int, int]:
-        """How many syncs of a disk were held, and how many have succeeded, since its start."""
+    async def held_syncs(self, node: str) -> int:
+        """How many syncs of a disk were held since its start."""
 
 
 @runtime_checkable

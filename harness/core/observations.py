@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from harness.core.operations import OR_PEER, Operation, is_answer
+from harness.core.operations import OR_PEER, Invoke, Operation, is_answer
 
 
 @dataclass(slots=True)
@@ -45,6 +45,9 @@ class Observations:
             changed keys at each of the nodes. It does not wait.
         failovers_s: how long each observed failover took.
         fails_over: False if the run has waited for a failover in vain.
+        open: the calls that have not ended, by their index.
+        write: lets an additional client write at a node, so that later writes cannot hide the loss
+            of this one. It does not wait.
     """
 
     operations: Sequence[Operation] = ()
@@ -54,6 +57,8 @@ class Observations:
     failovers_s: list[float] = field(default_factory=list)
     fails_over: bool = True
     succession: Succession = field(default_factory=Succession)
+    open: Mapping[int, Invoke] = field(default_factory=dict)
+    write: Callable[[str], None] = lambda _: None
 
     def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
         """The writes that began after ``since_ns`` and that the nodes answered, the last first."""

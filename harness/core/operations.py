@@ -52,6 +52,7 @@ class Function:
         read_by: a read without an argument that shows the change. On real nodes, another client
             calls it on the same key just after the change, to find stale reads.
         numbers: whether texts such as ``"3"`` in the result are recorded as numbers.
+        idempotent: whether a repeated call may change nothing, so that it need not be stored.
     """
 
     name: str
@@ -64,6 +65,7 @@ class Function:
     shows_writes: bool = True
     read_by: str = ""
     numbers: bool = False
+    idempotent: bool = False
 
     @property
     def reads(self) -> bool:
@@ -84,14 +86,14 @@ BUILT_IN: Mapping[str, Function] = {
     for it in (
         _read("read"),
         _read("get"),
-        _change("write", read_by="read"),
-        _change("put", read_by="read"),
+        _change("write", read_by="read", idempotent=True),
+        _change("put", read_by="read", idempotent=True),
         _change("cas", refusable=True, read_by="read"),
-        _change("add", read_by="read"),
+        _change("add", read_by="read", idempotent=True),
         _change("append", read_by="read"),
         _change("increment", read_by="read"),
         _change("inc"),
-        _change("delete", argument=False),
+        _change("delete", argument=False, idempotent=True),
         _change("enqueue"),
         _change("dequeue", argument=False, result=True, shows_writes=False),
         _change("acquire", result=True, refusable=True, session=True),

@@ -318,6 +318,7 @@ def _capabilities(run: PreparedRun) -> Iterator[str]:
     for name in run.plan.spec.nemeses:
         family, _, variant = name.partition(":")
         yield capability_of(run.nemeses[family], variant)
+        yield from getattr(run.nemeses[family], "also_needs", ())
 
 
 async def start(
@@ -414,6 +415,7 @@ async def _load(
         if by_time:
             extra = ExtraCalls(workers, group)
             injector.burst, injector.seen.read_back = extra.burst, extra.read_back
+            injector.seen.write = extra.write
         if watch is not None:
             watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
             await asyncio.wait([nemesis, *clients])
@@ -430,8 +432,9 @@ async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
     if not isinstance(target, HasLeader):
         return
     while True:
-        while injector.claims.of(NO_SAMPLES).by_fault:
+        if injector.claims.of(NO_SAMPLES).by_fault:
             await asyncio.sleep(SAMPLE_PERIOD_S / 10)
+            continue
         injector.journal.sample(await target.statuses(cluster, SAMPLE_PERIOD_S))
         await asyncio.sleep(SAMPLE_PERIOD_S)
 

@@ -7,12 +7,15 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from harness.core.operations import Call, Outcome
-from harness.core.steps import changed_keys, read_of
+from harness.core.operations import Call, Outcome, function
+from harness.core.steps import changed_keys, only_reads, read_of
 from harness.engine.clients import Worker
+from harness.engine.last_writes import Overwrites
 
 MOST_OPEN = 60
 """The most additional calls at a time, because each needs a connection and often a thread."""
+DRAWS = 20
+"""How many calls are drawn from the workload to find a write."""
 RECENT = 500
 """How many of the last operations are searched for changed keys."""
 
@@ -31,6 +34,21 @@ class ExtraCalls:
         """See :attr:`FaultContext.burst`. Of the first two threads, one is usually a writer."""
         self.workers[:2][-1].burst(node, min(clients, self._room()), calls)
 
+    def write(self, node: str) -> None:
+        """See :attr:`Observations.write`."""
+        worker = self.workers[:2][-1]
+        workload = worker.workload
+        # A call that depends on its session, such as the release of a lock, belongs to its thread.
+        is_free = any(it.changes and not it.session for it in map(function, workload.functions))
+        if not (is_free and worker.is_running and self._room() > 0):
+            return
+        calls: Iterator[Call | None] = (workload.next(worker.thread) for _ in range(DRAWS))
+        if isinstance(workload, Overwrites):
+            workload.last_writes()  # The threads may still have open writes of this first key.
+            calls = workload.last_writes()
+        if call := next((it for it in calls if it and not only_reads(it)), None):
+            self.tasks.create_task(self._send(node, [call]))
+
     def read_back(self, nodes: Collection[str], keys: int) -> None:
         """See :attr:`Observations.read_back`.
 
@@ -39,7 +57,7 @@ class ExtraCalls:
         if self.workers[0].is_running and self._room() > 0:
             reads = [*islice(dict.fromkeys(self._reads()), keys)]
             for node in nodes:
-                self.tasks.create_task(self._read(node, reads))
+                self.tasks.create_task(self._send(node, reads))
 
     def _reads(self) -> Iterator[Call]:
         worker = self.workers[0]
@@ -51,8 +69,8 @@ class ExtraCalls:
             elif keys := changed_keys(it.call):
                 yield read_of(keys)
 
-    async def _read(self, node: str, reads: Sequence[Call]) -> None:
+    async def _send(self, node: str, calls: Sequence[Call]) -> None:
         async with self.workers[0].guest(node) as send:
-            for call in reads:
+            for call in calls:
                 if (await send(call)).outcome is not Outcome.OK:
                     return

@@ -90,7 +90,7 @@ class Injector:
 
     def __post_init__(self) -> None:
         self._time = Overtime(self.journal.now)
-        self.seen = Observations(self.journal.operations, self.journal.now)
+        self.seen = Observations(self.journal.operations, self.journal.now, open=self.journal.open)
 
     def stop(self) -> None:
         """Ends all active faults early. No further faults begin."""

@@ -49,9 +49,9 @@ class Disks:
     async def hold_syncs(self, node: str, *, on: bool) -> None:
         await self._agent.request("hold_syncs", node=node, on=on)
 
-    async def syncs(self, node: str) -> tuple[int, int]:
+    async def held_syncs(self, node: str) -> int:
         answer = await self._agent.request("syncs", node=node)
-        return answer["held"], answer["finished"]
+        return int(answer["held"])
 
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)

@@ -203,7 +203,8 @@ class Iptables:
             start, stop = (time.strftime("%Y-%m-%dT%H:%M:%S", it) for it in times)
             lease = f"-m time --datestart {start} --datestop {stop} "
         rules += [
-            f"-A QUORUM -{'d' if verdict == ANSWERS else 's'} {address} {lease}{action.format(index)}\n"
+            f"-A QUORUM -{'d' if verdict == ANSWERS else 's'} {address} "
+            f"{lease}{action.format(index)}\n"
             for index, address, verdict in verdicts
             for action in self._actions[verdict]
         ]

@@ -36,6 +36,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
 
 
 _FROM_OUTSIDE: dict[Rule, str] = {
+    losses.without_majority: "",
     losses.discarded_writes: "majority-commit",
     losses.not_on_disk: "leader-completeness",
     losses.crash_before_replication: "majority-commit",

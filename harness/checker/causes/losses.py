@@ -21,6 +21,7 @@ from harness.core.columns import having
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
 from harness.core.operations import OR_PEER, Operation
+from harness.core.quorum_watch import HELD_SYNCS, watches
 from harness.core.reachability import isolations
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
@@ -37,6 +38,22 @@ BEFORE_CRASH_NS = 2 * SECOND
 
 IN_FLIGHT_NS = SECOND // 50
 """An answer may arrive up to this long after the crash of the node that sent it."""
+
+
+def without_majority(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: lost writes were acknowledged while a fault kept a majority from storing them."""
+    lost = _lost(record, anomaly)
+    for fault, watch in watches(record.faults):
+        if fitting := [
+            it for it in lost if watch.since_ns <= it.start <= end_of(it) <= watch.until_ns
+        ]:
+            words = f"{_share(fitting, lost)} while {watch.condition} ({fault.id})."
+            if fault.took_effect.figures.get(HELD_SYNCS) == 0:
+                words += f" No sync began at {listed(fault.nodes_with(Effect.SYNCS_HELD))}."
+                return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
+            words += " The system does not wait until a majority has stored a write."
+            return Cause(causes.UNREPLICATED, None, fitting[0].end, (words,))
+    return None
 
 
 def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from harness.core import findings
 from harness.core.last_words import panics
+from harness.core.quorum_watch import watch_words
 from harness.core.replicas import difference_words, final_differences
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -25,7 +26,7 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     logged = [*_panics(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
-    return tuple(dict.fromkeys(filter(None, (*found, *logged))))
+    return tuple(dict.fromkeys(filter(None, (*watch_words(record.faults), *found, *logged))))
 
 
 def _panics(record: RunRecord) -> Iterator[str]:

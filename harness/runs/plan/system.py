@@ -305,7 +305,8 @@ class System(Hosting):
             return (
                 f"disk faults are not possible {'on other machines' if self.remote else _EXTERNAL}"
             )
-        return self.runtime.lacks(capability)
+        needed = (capability, *getattr(nemesis, "also_needs", ()))
+        return next(filter(None, map(self.runtime.lacks, needed)), None)
 
     def faults(self, *families: str) -> dict[str, str | None]:
         """The :meth:`refusal` of these or all nemeses, and of each variant for which it differs."""

@@ -1,0 +1,65 @@
+"""What a fault saw while no majority could store a write."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, fields
+from typing import Any
+
+from harness.core.faults import FaultRecord
+
+HELD_SYNCS = "held_syncs"
+"""A figure in the proof of a fault that holds syncs: how many the servers have asked for."""
+
+
+@dataclass(frozen=True, slots=True)
+class QuorumWatch:
+    """The writes that began in a period. A fault stores the fields as figures of its proof.
+
+    Attributes:
+        condition: what held in the period, such as ``only 1 of 3 disks could sync``.
+        since_ns, until_ns: the period, since the start of the load.
+        writes, acknowledged: the writes that began, and those that also succeeded in the period.
+        took_over: whether the majority afterwards acknowledged a write without the other nodes.
+    """
+
+    condition: str
+    since_ns: int = 0
+    until_ns: int = 0
+    writes: int = 0
+    acknowledged: int = 0
+    took_over: bool = False
+
+    def __str__(self) -> str:
+        verb = "was" if self.acknowledged < 2 else "were"
+        number = f"{self.acknowledged:,}" if self.acknowledged else "none"
+        writes = f"{self.writes:,} new write{'s' * (self.writes != 1)}"
+        return f"{number} of {writes} {verb} acknowledged while {self.condition}"
+
+
+def watches(faults: Iterable[FaultRecord]) -> Iterator[tuple[FaultRecord, QuorumWatch]]:
+    """The faults that took effect and watched the writes, each with what it saw."""
+    names = {it.name for it in fields(QuorumWatch)}
+    for fault in faults:
+        figures: Any = fault.took_effect.figures
+        if fault.took_effect.holds and names <= figures.keys():
+            yield fault, QuorumWatch(**{it: figures[it] for it in names})
+
+
+def watch_words(faults: Iterable[FaultRecord]) -> Iterator[str]:
+    """A remark for each condition under which faults watched the writes."""
+    alike: defaultdict[str, dict[str, QuorumWatch]] = defaultdict(dict)
+    for fault, watch in watches(faults):
+        alike[watch.condition][fault.id] = watch
+    for condition, by_fault in alike.items():
+        early = [it for it in by_fault.values() if it.acknowledged]
+        total = QuorumWatch(
+            condition,
+            writes=sum(it.writes for it in by_fault.values()),
+            acknowledged=sum(it.acknowledged for it in early),
+        )
+        words = f"{total} ({', '.join(by_fault)})."
+        if early and not any(it.took_over for it in early):
+            words += " No failover followed, which might have lost such writes."
+        yield words[0].upper() + words[1:]
