@@ -20,13 +20,17 @@ from functools import partial
 from typing import Literal
 
 from harness.core.cluster import WipesData
-from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.faults import NOT_DONE, Effect, Proof
+from harness.core.operators import ACTION_S, REMOVE, lacking
+from harness.core.operators import MEMBERS as LIST_MEMBERS
 from harness.core.protocols import (
     FaultContext,
     HasMembership,
+    Members,
     Resolved,
     StaysUp,
+    Target,
     Variant,
     harness_files,
 )
@@ -48,6 +52,7 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.planner import Draft, Family
+from harness.nemesis.rejoin import OLD_DISK, add_again, changed_nodes, member_operator, start_exited
 from harness.nemesis.selectors import DOWN, ServerFault, count_of, few
 
 BEGIN_LIMIT_S = 20.0
@@ -60,6 +65,8 @@ Members can change only with a majority, and other faults of the run may have ta
 ASK_S = 1.0
 RACE_ASK_S = 0.3
 RACE_POLL_S = 0.01
+OPERATOR_POLL_S = 0.3
+"""The time between attempts through a user's client. Each may start a program or a server."""
 
 STALE = "stale"
 """The name of the reference count for members that have lost their disk.
@@ -90,6 +97,21 @@ def membership_of(context: FaultContext) -> HasMembership:
         EnvironmentFailure: the target cannot do that.
     """
     return required(context.target, HasMembership, "the members of this system cannot be changed")
+
+
+def _why_unfit(target: Target, how: str | None) -> str | None:
+    """Why an operator's plain actions do not allow a variant. None if they do."""
+    operator = member_operator(target)
+    if operator is None or how is None:
+        return None
+    if operator.rejoins_empty:
+        why = "its nodes rejoin with an empty disk, so they are only replaced, one at a time"
+        return None if how == "replace" else why
+    return {
+        "replace": "pass --rejoin COMMAND, which starts a node with an empty disk",
+        "learner": "add_member adds only voters",
+        "wipe": "a correct system may lose data if a member loses its disk",
+    }.get(how)
 
 
 @dataclass(kw_only=True)
@@ -123,13 +145,16 @@ class MembersFault(ServerFault):
             EnvironmentFailure: no server was available, or no leader made the change in time.
         """
         membership = membership_of(context)
-        await _await_turn(context)
+        await _await_turn(context, self.how)
         if self.how in ALONE:
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
         announce_change(context, self.nodes)
         nodes, deadline = self.nodes, asyncio.get_running_loop().time() + BEGIN_LIMIT_S
+        empties_later = self.how in ALONE and member_operator(context.target)
+        if empties_later:
+            context.claims.of(OLD_DISK).take(MEMBERS, nodes)
         if self.how == "wipe":
             context.claims.of(STALE).take(STALE, nodes)
         else:
@@ -144,14 +169,17 @@ class MembersFault(ServerFault):
             for error in (await on_all(remove, nodes)).values():
                 raise error
             self.changed = dict.fromkeys(nodes, "removed")
-        if self.how in ALONE:
+        if empties_later:
+            await on_all(context.cluster.processes.kill, nodes, "not killed")
+        elif self.how in ALONE:
             await self._empty(context)
         if self.how == "learner":
             for node in nodes:
                 await _insist(membership.add_learner, context, deadline, node)
                 self.changed[node] = "a learner"
         effects = [Effect.VOTE_LOST] if self.changed else []
-        return self.resolved(DONE[self.how], Effect.CONFINED, *effects, how=self.how)
+        done = "removed, returns with an empty disk" if empties_later else DONE[self.how]
+        return self.resolved(done, Effect.CONFINED, *effects, how=self.how)
 
     async def _empty(self, context: FaultContext) -> None:
         """Kills the servers, removes their data, and restarts them."""
@@ -176,12 +204,13 @@ class MembersFault(ServerFault):
         """
         figures = {"lost_bytes": freeze(self.lost), "changed": freeze(self.changed)}
         words = [f"{node} lost {size:,} bytes" for node, size in self.lost.items()]
-        if self.how in ALONE and not (self.lost and all(self.lost.values())):
+        operator = member_operator(context.target)
+        if operator and operator.lacks(LIST_MEMBERS):
+            return Proof(True, f"{REMOVE} returned; add members() to check its effect", figures)
+        if self.how in ALONE and not operator and not (self.lost and all(self.lost.values())):
             return Proof(False, "there was no data to lose", figures)
         if self.how != "wipe":
-            members = await until(
-                lambda: membership_of(context).members(context.cluster, ASK_S), ASK_LIMIT_S
-            )
+            members = await until(partial(_members, context), ASK_LIMIT_S)
             if members is None:
                 words += [f"{node} {it} by a leader" for node, it in self.changed.items()]
             else:
@@ -197,8 +226,12 @@ class MembersFault(ServerFault):
         A node that lost its disk becomes a new member.
         """
         await self._start(context)
-        context.release(DOWN)
-        return await all_vote(context)
+        if not member_operator(context.target):
+            context.release(DOWN)
+        try:
+            return await all_vote(context)
+        finally:
+            context.release(DOWN)
 
 
 @dataclass(kw_only=True)
@@ -215,6 +248,7 @@ class RaceFault(ServerFault):
         super().__post_init__()
         self.made: list[str] = []
         """All committed changes: ``n1 removed``."""
+        self.errors: list[str] = []
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Starts both operators, and waits for the first change.
@@ -223,7 +257,7 @@ class RaceFault(ServerFault):
             EnvironmentFailure: no change was made in time.
         """
         membership, nodes = membership_of(context), self.order[:2]
-        await _await_turn(context)
+        await _await_turn(context, "race")
 
         async def safe() -> bool:
             if not leaves_majority(context, removed=nodes):
@@ -242,20 +276,27 @@ class RaceFault(ServerFault):
             return bool(self.made)
 
         if not await wait_to_begin(context, "a change", begun, BEGIN_LIMIT_S, RACE_POLL_S):
-            raise EnvironmentFailure("no leader changed the members")
+            raise EnvironmentFailure(": ".join(["no leader changed the members", *self.errors]))
         words = f"two operators remove and add {' and '.join(nodes)}"
         return Resolved(
             words, {"how": "race", "nodes": nodes}, None, having(nodes, Effect.CONFINED)
         )
 
     async def _operate(self, context: FaultContext, membership: HasMembership, node: str) -> None:
-        steps = (
+        steps: list[tuple[Callable[..., Awaitable[None]], str]] = [
             (membership.remove_member, "removed"),
             (membership.add_learner, "added"),
             (membership.promote, "promoted"),
-        )
+        ]
+
+        async def add(*_: object) -> None:
+            await start_exited(context, (node,))
+            await membership.promote(context.cluster, node, ACTION_S)
+
+        if member_operator(context.target):
+            steps[1:] = [(add, "added")]
         for change, word in itertools.cycle(steps):
-            await _insist(change, context, math.inf, node, RACE_ASK_S, RACE_POLL_S)
+            await _insist(change, context, math.inf, node, RACE_ASK_S, RACE_POLL_S, self.errors)
             self.made.append(f"{node} {word}")
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
@@ -269,18 +310,25 @@ class RaceFault(ServerFault):
         return await all_vote(context)
 
 
-async def _await_turn(context: FaultContext) -> None:
+async def _await_turn(context: FaultContext, how: str) -> None:
     """Waits until no other fault changes the members. :func:`all_vote` ends the turn.
 
     Raises:
-        EnvironmentFailure: another fault did not end its changes in time.
+        EnvironmentFailure: another fault did not end its changes in time, or ``how`` is unfit.
     """
+    if reason := _why_unfit(context.target, how):
+        raise EnvironmentFailure(reason)
 
     async def first() -> bool:
         return context.is_first(CHANGING)
 
     if not await wait_to_begin(context, "other changes of the members", first, BEGIN_LIMIT_S):
         raise EnvironmentFailure("another fault was changing the members")
+    if member_operator(context.target):
+        # A node is removed only if members() works, because adding it again depends on that.
+        await _note_voters(context)
+        if absent := changed_nodes(context):
+            raise EnvironmentFailure(f"{' '.join(absent)} should be a member, but is not")
 
 
 def announce_change(context: FaultContext, nodes: Collection[str]) -> None:
@@ -290,22 +338,33 @@ def announce_change(context: FaultContext, nodes: Collection[str]) -> None:
         context.take(MAY_EXIT, nodes)
 
 
+async def _members(context: FaultContext, errors: list[str] | None = None) -> Members | None:
+    """The members, or None if they are unknown. Then ``errors`` gets the reason, if any."""
+    try:
+        return await membership_of(context).members(context.cluster, ASK_S)
+    except NodeFailure as error:
+        if errors is not None:
+            errors[:] = [str(error)]
+        return None
+
+
 async def _note_voters(context: FaultContext) -> None:
     """Asks the leader for the voters, and records the nodes that are not among them.
 
     Raises:
         EnvironmentFailure: no leader answered in time.
     """
-    ask = partial(membership_of(context).members, context.cluster, ASK_S)
+    errors = ["there is no leader"]
+    ask = partial(_members, context, errors)
     members = await wait_to_begin(context, "a leader", ask, BEGIN_LIMIT_S)
     if members is None:
-        raise EnvironmentFailure("the voters are unknown, because there is no leader")
+        raise EnvironmentFailure(f"the voters are unknown, because {errors[0]}")
     context.claims.of(NO_VOTE).take(MEMBERS, {*context.cluster.nodes} - {*members.voters})
 
 
 async def all_vote(context: FaultContext) -> Proof:
     """Changes the members until all nodes vote. If that fails, the proof says what is missing."""
-    state, done = "", False
+    state, done, operator = "", False, member_operator(context.target)
 
     async def over() -> bool:
         nonlocal state, done
@@ -313,13 +372,19 @@ async def all_vote(context: FaultContext) -> Proof:
         return done or context.is_late()
 
     try:
-        await until(over, UNDO_LIMIT_S)
+        await until(over, UNDO_LIMIT_S, OPERATOR_POLL_S if operator else POLL_S)
     finally:
         context.release(CHANGING)
+    if operator and (late := await operator.unfinished(REMOVE)):
+        return Proof(False, late)
     if done:
         return Proof(True, state)
     gone = await in_state(context, context.cluster.nodes, "gone")
     words = f"some nodes do not vote: {state}"
+    if operator and not {*gone} - {*changed_nodes(context)}:
+        # The user's actions may be wrong, so this is not known to be a refusal by the system.
+        hint = "" if operator.rejoins_empty else ". If a node needs an empty disk, pass --rejoin"
+        return Proof(False, words.splitlines()[0] + hint)
     return (not_back(gone, words) if gone else Proof(False, words)).plus("", **{NOT_DONE: True})
 
 
@@ -340,6 +405,10 @@ async def try_all_vote(context: FaultContext) -> tuple[str, bool]:
 
 async def _next_step(context: FaultContext) -> tuple[str, bool]:
     cluster, membership = context.cluster, membership_of(context)
+    if operator := member_operator(context.target):
+        if changed_nodes(context):
+            await add_again(context, operator)
+        return f"voters: {' '.join(sorted(cluster.nodes))}", True
     stale = context.claims.of(STALE)
     for node in sorted(stale.by_fault.get(STALE, ())):
         await membership.remove_member(cluster, node, ASK_S)
@@ -362,20 +431,25 @@ async def _insist(
     node: str,
     ask_s: float = ASK_S,
     poll_s: float = POLL_S,
+    errors: list[str] | None = None,
 ) -> None:
-    """Repeats a request for a membership change until it succeeds.
+    """Repeats a request for a change until it succeeds. ``errors`` gets the latest refusal.
 
     Raises:
         EnvironmentFailure: it did not succeed in time. The message contains the last refusal.
     """
+    if member_operator(context.target):
+        ask_s, poll_s = ACTION_S, OPERATOR_POLL_S
     while True:
         try:
             return await change(context.cluster, node, ask_s)
         except REFUSED as error:
+            why = str(error) or "no answer"
+            if errors is not None:
+                errors[:] = [why]
             if deadline < math.inf:
                 give_up_if_late(context, "a change of the members")
             if asyncio.get_running_loop().time() >= deadline:
-                why = str(error) or "no answer"
                 raise EnvironmentFailure(f"members not changed: {why}") from error
         await asyncio.sleep(poll_s)
 
@@ -404,6 +478,20 @@ class Membership(Family):
             "one node loses its disk while it is a member; then it is replaced", early=True
         ),
     }
+
+    unfit_variants: Collection[str] = ()
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        return lacking(target, HasMembership) or super().unfit(target, simulated=simulated)
+
+    def unfit_variant(self, target: Target, variant: str | None) -> str | None:
+        return _why_unfit(target, variant)
+
+    def fit(self, target: Target) -> None:
+        self.unfit_variants = [it for it in self.variants if _why_unfit(target, it)]
+
+    def possible(self, nodes: int) -> list[str]:
+        return [it for it in super().possible(nodes) if it not in self.unfit_variants]
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         how = draft.variant

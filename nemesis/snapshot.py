@@ -7,7 +7,8 @@ from random import Random
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, EffectSpan, Proof
-from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
+from harness.core.operators import ACTION_S, COMPACT, NO_INDEX, lacking, operator_of
+from harness.core.protocols import FaultContext, HasCompaction, Resolved, Target, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import on_all, required, wait_to_begin
 from harness.nemesis.planner import Draft, Family
@@ -25,6 +26,7 @@ class SnapshotFault(ServerFault):
         super().__post_init__()
         self.indices: dict[str, list[int]] = {}
         """Node → the last index of its snapshot after each compaction."""
+        self.refusal = ""
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Asks the selected nodes to compact their logs, until at least one has done it.
@@ -40,10 +42,15 @@ class SnapshotFault(ServerFault):
             # The servers stay up, so other faults may hit them.
             context.release(DOWN)
             await self._compact(context, self.nodes)
+            if self.refusal:  # Some systems compact only at certain nodes.
+                self.order = (*self.order[1:], self.order[0])
             return bool(self.indices)
 
-        if not await wait_to_begin(context, "a log to compact", compacted, BEGIN_LIMIT_S, 0.1):
-            raise EnvironmentFailure(f"{' '.join(self.nodes)} did not compact the log")
+        limit_s = BEGIN_LIMIT_S - (ACTION_S if operator_of(context.target) else 0)
+        if not await wait_to_begin(context, "a log to compact", compacted, limit_s, 0.1):
+            raise EnvironmentFailure(
+                f"{' '.join(self.nodes)} did not compact the log{self.refusal}"
+            )
         self.nodes = tuple(self.indices)
         self.leader = self.leader if self.leader in self.nodes else None
         return self.resolved("log compacted")
@@ -52,11 +59,15 @@ class SnapshotFault(ServerFault):
         why = "the logs of this system cannot be compacted on request"
         target = required(context.target, HasCompaction, why)
         found: dict[str, int] = {}
+        operator = operator_of(target)
 
         async def compact(node: str) -> None:
-            found[node] = await target.compact(context.cluster, node, ASK_S)
+            found[node] = await target.compact(
+                context.cluster, node, ACTION_S if operator else ASK_S
+            )
 
-        await on_all(compact, nodes)
+        for error in (await on_all(compact, nodes)).values():
+            self.refusal = f": {error}" if operator else ""
         for node in nodes:
             if found.get(node):  # 0 if the log is empty
                 self.indices.setdefault(node, []).append(found[node])
@@ -64,12 +75,20 @@ class SnapshotFault(ServerFault):
     async def prove(self, context: FaultContext) -> Proof:
         """Asks the same nodes to compact their logs again. Checks that they report a snapshot."""
         await self._compact(context, tuple(self.indices))
-        done = ", ".join(f"{node} up to entry {it[-1]}" for node, it in self.indices.items())
+        done = ", ".join(
+            f"{node} (compact() returned no index)"
+            if it[-1] == NO_INDEX
+            else f"{node} up to entry {it[-1]}"
+            for node, it in self.indices.items()
+        )
         figures: dict[str, Value] = {"indices": freeze(self.indices)}
         return Proof(bool(done), f"log compacted: {done or 'on no node'}", figures)
 
-    async def end(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        """Does nothing, because a snapshot contains the same data as the log."""
+    async def end(self, context: FaultContext) -> Proof:
+        """Undoes nothing, because a snapshot contains the same data as the log."""
+        operator = operator_of(context.target)
+        if operator and (reason := await operator.unfinished(COMPACT)):
+            return Proof(False, reason)
         return Proof(True, "nothing to undo")
 
 
@@ -82,6 +101,9 @@ class Snapshot(Family):
     injection = SnapshotFault
     requires = HasCompaction, "its nodes cannot compact their logs on request"
     variants: Mapping[str, Variant] = {**WHO, "all": Variant("every node")}
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        return lacking(target, HasCompaction) or super().unfit(target, simulated=simulated)
 
     def turns(self, rng: Random, count: int, nodes: int, asked: str | None) -> tuple[str, ...]:
         """The variant of each of ``count`` faults.

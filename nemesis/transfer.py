@@ -4,12 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
-from harness.core.protocols import FaultContext, HasTransfer, NodeStatus, Resolved, Variant
+from harness.core.operators import ACTION_S, OutcomeUnknown, lacking, leader_of, operator_of
+from harness.core.protocols import (
+    FaultContext,
+    HasLeader,
+    HasTransfer,
+    NodeStatus,
+    Resolved,
+    Target,
+    Variant,
+)
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, give_up_if_late, required
 from harness.nemesis.planner import Draft, Family
@@ -21,6 +29,10 @@ MOVE_LIMIT_S = 1.0
 """How long a transfer may take. The old leader gives it up after an election timeout."""
 STATUS_S = 0.2
 POLL_S = 0.01
+SLOWER = 5
+"""How much longer all waits are for a third-party system, whose speed is unknown."""
+OPERATOR_LIMIT_S = 25.0
+"""Replaces ``BEGIN_LIMIT_S`` there, so that there is time for a last action that hangs."""
 
 
 @dataclass(kw_only=True)
@@ -33,6 +45,8 @@ class TransferFault:
     def __post_init__(self) -> None:
         self.leaders: list[NodeStatus] = []
         """All leaders, including the first one."""
+        self.factor = 1
+        self.refusal = ""
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Asks for transfers until all have succeeded or the time is over.
@@ -42,11 +56,12 @@ class TransferFault:
         """
         why = "the leadership of this system cannot be transferred"
         target = required(context.target, HasTransfer, why)
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + BEGIN_LIMIT_S
+        loop, operator = asyncio.get_running_loop(), operator_of(target)
+        deadline = loop.time() + (OPERATOR_LIMIT_S if operator else BEGIN_LIMIT_S)
+        self.factor = SLOWER if operator else 1
         turn = 0
         while len(self.leaders) <= self.moves and loop.time() < deadline and not context.is_late():
-            leader = await context.leading(STATUS_S)
+            leader = await self._leader(context)
             if leader is not None:
                 self.leaders = self.leaders or [leader]
                 others = [node for node in self.order if node != leader.node]
@@ -54,32 +69,48 @@ class TransferFault:
                 turn += 1
                 if turn == 1:
                     context.effects.begin(Effect.LEADER_MOVED, (leader.node,))
-                with suppress(*REFUSED):
-                    await target.transfer(context.cluster, to, ASK_S)
+                try:
+                    await target.transfer(context.cluster, to, ACTION_S if operator else ASK_S)
                     await self._await_move(context, leader)
                     continue
-            await asyncio.sleep(POLL_S)
+                except REFUSED as error:
+                    self.refusal = f": {error}" if operator else ""
+                    if isinstance(error, OutcomeUnknown):
+                        # Some leaders close their connections when they step down.
+                        await self._await_move(context, leader, only_to=to)
+            await asyncio.sleep(POLL_S * self.factor)
         if len(self.leaders) < 2:
             give_up_if_late(context, "a transfer")
-            raise EnvironmentFailure("no node took over the leadership")
+            raise EnvironmentFailure(f"no node took over the leadership{self.refusal}")
         first, *others = (status.node for status in self.leaders)
         words = f"leadership transferred from {first} to {', then '.join(others)}"
         return Resolved(words, {"leader": first, "to": tuple(others)})
 
-    async def _await_move(self, context: FaultContext, before: NodeStatus) -> None:
-        """Waits for a leader in a later term, and records it."""
+    async def _leader(self, context: FaultContext) -> NodeStatus | None:
+        target = required(context.target, HasLeader, "the client does not name the leader")
+        return leader_of(await target.statuses(context.cluster, STATUS_S * self.factor))
+
+    async def _await_move(
+        self, context: FaultContext, before: NodeStatus, only_to: str = ""
+    ) -> None:
+        """Waits for a leader in a later term, or without terms for another one. Records it."""
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + MOVE_LIMIT_S
+        deadline = loop.time() + MOVE_LIMIT_S * self.factor
         while loop.time() < deadline:
-            leader = await context.leading(STATUS_S)
-            if leader is not None and leader.term > before.term:
-                self.leaders += [leader] if leader.node != before.node else []
+            leader = await self._leader(context)
+            if leader and (
+                leader.term > before.term if before.term else leader.node != before.node
+            ):
+                if leader.node != before.node and only_to in ("", leader.node):
+                    self.leaders.append(leader)
                 return
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_S * self.factor)
 
     async def prove(self, context: FaultContext) -> Proof:  # noqa: ARG002
-        """Checks that the leadership moved: another node became leader in a later term."""
-        leaders = ", then ".join(f"{it.node} in term {it.term}" for it in self.leaders)
+        """Checks that another node became the leader."""
+        leaders = ", then ".join(
+            f"{it.node} in term {it.term}" if it.term else it.node for it in self.leaders
+        )
         figures: dict[str, Value] = {"terms": tuple(it.term for it in self.leaders)}
         return Proof(len(self.leaders) > 1, f"leader: {leaders or 'none'}", figures)
 
@@ -101,6 +132,9 @@ class Transfer(Family):
         "once": Variant("one transfer"),
         "row": Variant("several transfers, each as soon as the new leader is known"),
     }
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        return lacking(target, HasTransfer) or super().unfit(target, simulated=simulated)
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         moves = 1 if draft.variant == "once" else draft.rng.randint(2, 4)

@@ -1,21 +1,38 @@
-"""Rolling upgrades: the nodes switch to another version one by one, and later back."""
+"""Rolling upgrades: the nodes switch to another version one by one."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import partial
 
 from harness.core.cluster import ChangesVersion
-from harness.core.faults import Proof
+from harness.core.errors import NodeFailure
+from harness.core.faults import Effect, Proof
+from harness.core.last_words import lines_since, log_size, quoted, telling_line
+from harness.core.operators import ChangesCommand, HasUpgrade
 from harness.core.protocols import ExternalContainers, FaultContext, Resolved, Target, Variant
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, required, stop
+from harness.nemesis.faults import REFUSED, in_state, required, serving, stop, until
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.restart import RollingFault
+from harness.nemesis.restart import SERVE_LIMIT_S, STOP_S, RollingFault
+from harness.nemesis.selectors import DOWN
+
+START_S = 0.5
+"""A server that rejects its command exits within this time."""
+
+UPGRADED = "upgraded"
+"""The name of the reference count for nodes on which the new command has worked."""
+FIXED = "the version of these nodes cannot be changed"
 
 
+@dataclass(kw_only=True)
 class UpgradeFault(RollingFault):
-    """Restarts the servers with the new version, one after the other."""
+    """Restarts the servers with the new version in turn. With ``stays``, they keep it."""
+
+    stays: bool = False
 
     limit_s = 180.0
 
@@ -37,36 +54,85 @@ class UpgradeFault(RollingFault):
         return proof.plus(f"; new version: {versions}" if proof.holds else "")
 
     async def end(self, context: FaultContext) -> Proof:
-        """Restarts the servers with the old version, one after the other."""
+        """Restarts the servers with the old version in turn, unless they keep the new one."""
         await stop(self.tasks)
+        if self.stays:
+            return await super().end(context)
         for node in self.done:
+            context.take(DOWN, (node,))
             try:
                 await _change(context, node, new=False)
             except REFUSED as error:
                 return Proof(False, f"{node} did not restart as the old version: {error}")
+            finally:
+                context.release(DOWN)
         return (await super().end(context)).plus(", with the old version")
 
 
 async def _change(context: FaultContext, node: str, *, new: bool) -> str:
-    why = "the version of these nodes cannot be changed"
-    processes = required(context.cluster.processes, ChangesVersion, why)
-    return await processes.change_version(node, new=new)
+    """Restarts a server in a version. Returns the name of its image or program."""
+    target, processes = context.target, context.cluster.processes
+    if not isinstance(target, HasUpgrade):
+        return await required(processes, ChangesVersion, FIXED).change_version(node, new=new)
+    commands, place = required(processes, ChangesCommand, FIXED), context.cluster.place(node)
+    old, upgraded = target.server(place), target.upgraded_server(place)
+    await commands.set_command(node, upgraded if new else old)
+    try:
+        if node not in context.held(DOWN):
+            await _restart(context, node)
+    except NodeFailure:
+        if not context.claims.of(UPGRADED).by_fault:
+            # The command may be wrong, which must not look like a defect of the system.
+            await commands.set_command(node, old)
+        raise
+    context.take(UPGRADED, (node,))
+    return next((it for it in upgraded.argv if it not in old.argv), upgraded.argv[0])
+
+
+async def _restart(context: FaultContext, node: str) -> None:
+    """Restarts a server, and waits for it. Raises NodeFailure if it exits."""
+    processes, log = context.cluster.processes, context.cluster.home(node) / "log.txt"
+    context.effects.begin(Effect.RESTARTED, (node,))
+    await processes.stop(node, STOP_S)
+    offset = log_size(log)
+    await processes.start(node)
+    await asyncio.sleep(START_S)
+    await until(partial(serving, context, (node,)), SERVE_LIMIT_S)
+    if await in_state(context, (node,), "gone"):
+        lines = lines_since(log, offset)
+        said = f"with “{quoted(lines[telling_line(lines)])}”" if lines else "without a message"
+        raise NodeFailure(f"the server exited {said}")
 
 
 class Upgrade(Family):
-    """Upgrades the nodes one by one to another version (--upgrade IMAGE), and back at the end."""
+    """Upgrades the nodes one by one to the version of --upgrade."""
 
     name = "upgrade"
     capability = "kill"
     letter = "V"
     colour = "process"
     injection = UpgradeFault
-    variants: Mapping[str, Variant] = {"rolling": Variant("every server in turn")}
+    variants: Mapping[str, Variant] = {
+        "rolling": Variant("every server in turn, and back later (the default with --compose)"),
+        "forward": Variant("every server in turn, and never back (the default with --server)"),
+    }
+    usual = "rolling"
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:  # noqa: ARG002
-        if isinstance(target, ExternalContainers) and target.containers.upgrade:
+        has_image = isinstance(target, ExternalContainers) and target.containers.upgrade
+        if has_image or isinstance(target, HasUpgrade):
             return None
-        return "an upgrade needs --compose FILE and --upgrade IMAGE"
+        return "pass --upgrade COMMAND with --server, or --upgrade IMAGE with --compose"
+
+    def unfit_variant(self, target: Target, variant: str | None) -> str | None:  # noqa: ARG002
+        return None
+
+    def fit(self, target: Target) -> None:
+        """Many servers cannot read the data of a later version, so a command does not go back."""
+        self.usual = "forward" if isinstance(target, HasUpgrade) else "rolling"
+
+    def possible(self, nodes: int) -> list[str]:  # noqa: ARG002
+        return [self.usual]
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         """Draws the order of the nodes.
@@ -75,4 +141,5 @@ class Upgrade(Family):
         restarts themselves.
         """
         gap_ms = draft.duration_ns // MILLISECOND // (2 * len(draft.nodes))
-        return {"order": draft.order(), "who": "all", "gap_ms": gap_ms}
+        stays = draft.variant == "forward"
+        return {"order": draft.order(), "who": "all", "gap_ms": gap_ms, "stays": stays}

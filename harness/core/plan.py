@@ -102,7 +102,20 @@ class RunSpec:
     upgrade: str = _field(
         "",
         "--upgrade",
-        "An image of another version. The nodes of a Compose file switch to it and back.",
+        "Another version for a rolling upgrade: an image with --compose, a command with --server.",
+    )
+    rejoin: str = _named(
+        "",
+        "--rejoin",
+        "The command with which a removed member returns, with an empty disk. {command} is its "
+        "usual command.",
+    )
+    actions: tuple[str, ...] = _named(
+        (),
+        "--actions",
+        "Methods of the client for --nemesis action, such as rebalance. For a client program, all "
+        "operators' actions that it answers.",
+        joined=True,
     )
     server: str = _field(
         "",

@@ -60,6 +60,9 @@ class TargetOptions:
         sql, sql_replica, isolation, promise, txn_pause_ms, operation_timeout_s: the options of
             :class:`~harness.core.plan.RunSpec` with the same names.
         probe: a harmless call that shows whether a node serves, if the workload has its own.
+        actions, rejoin, upgrade: also options of :class:`~harness.core.plan.RunSpec`.
+        external: whether the servers are in the user's containers or on other machines.
+        outlives_run: whether the servers still run after the run.
     """
 
     bugs: tuple[str, ...] = ()
@@ -79,6 +82,11 @@ class TargetOptions:
     txn_pause_ms: float = 0.0
     operation_timeout_s: float = 5.0
     probe: Call | None = None
+    actions: tuple[str, ...] = ()
+    rejoin: str = ""
+    upgrade: str = ""
+    external: bool = False
+    outlives_run: bool = False
 
 
 @dataclass(frozen=True, slots=True)

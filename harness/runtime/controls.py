@@ -35,6 +35,7 @@ from harness.core.cluster import (
     ServerSpec,
 )
 from harness.core.errors import EnvironmentFailure
+from harness.core.operators import COMMAND, extended
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
@@ -287,12 +288,17 @@ class Processes:
     spawn: Spawn
     ended: Callable[[], Awaitable[None]] | None = None
     _specs: dict[str, ServerSpec] = field(default_factory=dict)
+    _extensions: dict[str, ServerSpec] = field(default_factory=dict)
     _starts: Counter[str] = field(default_factory=Counter)
     _locks: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
 
     async def launch(self, node: str, spec: ServerSpec) -> None:
         self._specs[node] = spec
         await self.start(node)
+
+    async def set_command(self, node: str, spec: ServerSpec) -> None:
+        """Implements :class:`~harness.core.operators.ChangesCommand`."""
+        (self._extensions if COMMAND in spec.argv else self._specs)[node] = spec
 
     async def start(self, node: str) -> None:
         """Starts the node's server again, unless it is running.
@@ -304,7 +310,8 @@ class Processes:
             raise EnvironmentFailure(f"{node} was never launched, so it cannot be started again")
         async with self._locks[node]:
             if (await self.state(node)).state == "gone":
-                await self.spawn(node, self._specs[node])
+                spec, extension = self._specs[node], self._extensions.get(node)
+                await self.spawn(node, extended(spec, extension) if extension else spec)
                 self._starts[node] += 1
 
     async def kill(self, node: str) -> None:

@@ -29,12 +29,17 @@ MAX_LENGTH = 1_000_000
 _LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{MAX_DEPTH}}}""")
 """Matches a key with too many dots. The parser would need quadratic time and memory for it."""
 
-_OF_TARGET = (*STARTS, *chain(*DETAILS.values()), "upgrade", "maelstrom", "nodes", "ready_timeout")
+_OF_TARGET = (
+    *STARTS,
+    *chain(*DETAILS.values()),
+    *("upgrade", "rejoin", "maelstrom", "nodes", "ready_timeout"),
+)
 PLACES = {
     **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
     "target": ("target.name",),
     "option": ("target.options",),
     "client": ("client.file", "client.program"),
+    "actions": ("client.actions",),
 }
 """Maps each option that is not in the table ``[run]`` to its keys, as ``table.key``."""
 
@@ -54,7 +59,7 @@ KEYS: Mapping[str, str] = {
 PATHS = ("target.compose", "client.file")
 """Keys whose values are paths relative to the folder of the file."""
 
-CALLS = ("client", "sql", "sql_replica")
+CALLS = ("client", "sql", "sql_replica", "actions")
 """Options that say how to call a system. A test that has one replaces those of the file."""
 
 SYSTEMS = (*STARTS, "target", "maelstrom", "sql")
@@ -139,7 +144,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
             # The file's workload, nodes and runtime would not fit this other system.
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
-        dropped = (*STARTS, "upgrade", "yes", *unused)
+        dropped = (*STARTS, "upgrade", "rejoin", "yes", *unused)
         file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)
 

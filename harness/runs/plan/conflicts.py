@@ -23,7 +23,6 @@ MACHINE_OPTIONS = (*DETAILS, *DETAILS["hosts"], *DETAILS["kubernetes"], "contain
 NEEDED_BY = {
     **DETAILS,
     "pid_file": ("start_command",),
-    "compose": ("upgrade",),
     "sql": ("sql_replica",),
 }
 
@@ -34,6 +33,10 @@ ONE_OF = (
     (("client", "sql", "maelstrom"), "both give the client"),
     (("client", "sql", "maelstrom", "bugs"), "mean different systems"),
     (("hosts", "kubernetes", "upgrade"), "do not work together"),
+    *(
+        ((it, "rejoin"), "conflict, because the harness never deletes the data of these nodes")
+        for it in ("hosts", "kubernetes", "containers")
+    ),
 )
 """Groups of options that exclude each other, each with the reason."""
 
@@ -72,6 +75,9 @@ def check_options(spec: RunSpec) -> None:
         for name in (it for it in names if it in given and needed not in given):
             words = "{0} needs {1}. Pass {1}, or remove {0}.".format(FLAGS[name], FLAGS[needed])
             raise Conflict(words, name, needed)
+    if "upgrade" in given and not given & {"compose", "server"}:
+        words = "--upgrade needs --compose or --server. Pass one of them, or remove --upgrade."
+        raise Conflict(words, "upgrade", "compose")
     # The user's own system may be called raft, too.
     has_servers = given & {*STARTS} or spec.runtime == Unmanaged.name
     is_name = spec.target == REFERENCE and has_servers

@@ -86,6 +86,8 @@ def _with_system(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
         ssh=_command(spec.ssh, change),
         kubectl=_command(spec.kubectl, change),
         server=_command(spec.server, change),
+        upgrade=_command(spec.upgrade, change) if spec.server else spec.upgrade,
+        rejoin=_command(spec.rejoin, change) if spec.server else spec.rejoin,
         maelstrom=_command(spec.maelstrom, change),
     )
 

@@ -8,6 +8,7 @@ from functools import cached_property
 
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.operators import FitsTarget
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Nemesis, Workload
 from harness.core.run import RunRecord
@@ -78,6 +79,9 @@ def prepare_again(plan: Plan) -> SystemRun:
 
 def _run(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:
     workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
+    for nemesis in nemeses.values():
+        if isinstance(nemesis, FitsTarget):
+            nemesis.fit(system.target)
     plan = stored or _plan(system, spec, workload, nemeses)
     for name in plan.checkers:
         plugins.checker(name)

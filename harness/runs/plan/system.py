@@ -20,6 +20,7 @@ from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
+from harness.core.operators import FitsTarget, operator_of
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.protocols import (
     AcceptsExternalContainers,
@@ -155,9 +156,17 @@ class System(Hosting):
             promise=spec.promise,
             txn_pause_ms=spec.txn_pause_ms,
             operation_timeout_s=spec.operation_timeout_s,
+            actions=spec.actions,
+            rejoin=spec.rejoin,
+            upgrade=spec.upgrade,
+            external=bool(self.remote) or self.servers.are_external,
+            outlives_run=self.servers.outlive_run,
         )
         target: Target = kind(options)
         check_isolation(spec, target, model)
+        if (spec.actions or spec.rejoin) and not operator_of(target):
+            flag = "--actions" if spec.actions else "--rejoin"
+            raise UsageError(f"Target {name} does not use {flag}. Remove it, or pass --client.")
         if self.servers.are_external:  # Runtimes and plug-ins ask for ExternalContainers.
             found = Containers(spec.compose, () if self.remote else spec.containers, spec.upgrade)
             cast(ExternalContainers, target).containers = found
@@ -298,7 +307,10 @@ class System(Hosting):
         """Why a fault such as ``kill`` or ``kill:leader`` does not work. None if it works."""
         family, variant = variant_of(fault)
         nemesis = plugins.nemesis(family)
-        if unfit := nemesis.unfit(self.target, simulated=self.simulated):
+        unfit = nemesis.unfit(self.target, simulated=self.simulated)
+        if not unfit and isinstance(nemesis, FitsTarget):
+            unfit = nemesis.unfit_variant(self.target, variant)
+        if unfit:
             return f"target {self.target.name}: {unfit}"
         capability = capability_of(nemesis, variant)
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):

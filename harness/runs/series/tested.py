@@ -50,7 +50,7 @@ def _changes(config: Path, out: Path) -> Iterator[bytes]:
 def _named_files(spec: RunSpec) -> Iterator[Path]:
     """Yields the words of the options that may be files. git may ignore such a file."""
     words = [spec.compose, spec.kubernetes, spec.client.partition(":")[0], *spec.plugins]
-    for command in (spec.server, spec.maelstrom, spec.client):
+    for command in (spec.server, spec.upgrade, spec.rejoin, spec.maelstrom, spec.client):
         with suppress(UsageError):  # The option is not set, or is a path instead of a command.
             words += words_of(command)
     return (Path(word).absolute() for word in words)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
@@ -128,3 +129,17 @@ async def on_loop(loop: asyncio.AbstractEventLoop | None, act: Callable[[], Awai
     if loop.is_closed():
         raise ConnectionRefusedError("the cluster has ended")
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work(), loop))
+
+
+def node_of(answer: str, cluster: Cluster) -> str | None:
+    """Finds the node that a client has named. None if it did not name exactly one node.
+
+    The answer may contain the name of the node, a part of its name (``a`` means the container
+    ``shop_a_1``), or its address.
+    """
+    if answer in cluster.nodes:
+        return answer
+    parts = answer.replace("/", " ").replace(":", " ").split()
+    named = [it for it in cluster.nodes if it in parts or cluster.addresses[it] in parts]
+    named = named or [it for it in cluster.nodes if {*parts} & {*re.split(r"[-_.]", it)}]
+    return named[0] if len(named) == 1 else None

@@ -15,17 +15,25 @@ import os
 import re
 import shlex
 from collections.abc import Mapping
+from itertools import takewhile
 from pathlib import Path
+from typing import Any
 
-from harness.core.cluster import Cluster, Place
+from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
+from harness.core.operators import COMMAND
 from harness.core.programs import Program
+from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 
 _SIMPLE = r"\{(node|index|address|home|data)\}"
 _LIST = re.compile(r"\{(peers|nodes):((?:[^{}]|\{[^{}]*\})+)\}")
 _PORT = re.compile(r"\{(address|nodes):(\d+)\}")
 _KNOWN = "{node}, {index}, {address}, {home}, {data}, {peers:PORT}, {nodes:PORT}"
+_VARIABLE = re.compile(r"[A-Za-z_]\w*=")
+
+ANY_PLACE = Place("n1", {"n1": "127.0.0.1"}, "", "", "")
+"""A place with which a command can be checked before there are nodes."""
 
 
 def words_of(command: str) -> list[str]:
@@ -52,6 +60,31 @@ def needs_of(command: str) -> tuple[tuple[Program], tuple[str, ...]]:
     return (Program(words[0], ""),), tuple({str(it.parent) for it in files if it.is_file()})
 
 
+def offer_other_commands(target: Any, options: TargetOptions) -> None:
+    """Gives a target with ``--server`` its upgrade, and the files of its other commands.
+
+    Raises:
+        UsageError: a command is wrong.
+    """
+    if not options.server:
+        return
+    others = [expand_rejoin(options.rejoin, ANY_PLACE).argv] if options.rejoin else []
+    if options.upgrade:
+        if others and COMMAND not in others[0]:
+            raise UsageError(f"With --upgrade, --rejoin must contain {COMMAND}.")
+        others.append(expand(options.upgrade, ANY_PLACE))
+        target.upgraded_server = lambda place: ServerSpec(expand(options.upgrade, place))
+    for argv in others:
+        programs, folders = needs_of(shlex.join(argv))
+        target.folders = tuple(dict.fromkeys((*target.folders, *folders)))
+        if argv[0] != COMMAND:
+            # Of two programs with one name, the report has the version of the last.
+            target.programs = (
+                *(it for it in programs if it not in target.programs),
+                *target.programs,
+            )
+
+
 def _found(word: str) -> str:
     # Links are not resolved: the Python of a virtual environment finds its packages by its own
     # path.
@@ -65,6 +98,25 @@ def expand(command: str, place: Place) -> tuple[str, ...]:
     Raises:
         UsageError: there is an unknown placeholder.
     """
+    return _expanded(words_of(command), place)
+
+
+def expand_rejoin(command: str, place: Place) -> ServerSpec:
+    """The command of ``--rejoin``. It may begin with ``NAME=VALUE``, and keeps ``{command}``.
+
+    Raises:
+        UsageError: there is an unknown placeholder, or no command.
+    """
+    words = [it if it == COMMAND else _expanded([it], place)[0] for it in words_of(command)]
+    variables = list(takewhile(_VARIABLE.match, words))
+    argv = tuple(words[len(variables) :])
+    if not argv or (argv[0].startswith("-") and COMMAND not in argv):
+        whole = " ".join((*variables, COMMAND, *argv))
+        raise UsageError(f"--rejoin needs a whole command, such as '{whole}'.")
+    return ServerSpec(argv, dict(it.split("=", 1) for it in variables))
+
+
+def _expanded(words: list[str], place: Place) -> tuple[str, ...]:
     about = {
         node: {
             "node": node,
@@ -81,7 +133,7 @@ def expand(command: str, place: Place) -> tuple[str, ...]:
         meant = [node for node in about if match[1] == "nodes" or node != place.node]
         return ",".join(_filled(each, about[node]) for node in meant)
 
-    return tuple(_filled(_LIST.sub(listed, word), about[place.node]) for word in words_of(command))
+    return tuple(_filled(_LIST.sub(listed, word), about[place.node]) for word in words)
 
 
 def _filled(text: str, values: Mapping[str, str]) -> str:

@@ -53,6 +53,7 @@ class ProgramClient(Closing):
         self._answering = node + OR_PEER if "{nodes:" in command else node
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
+        self._action: Call | None = None
         self.answered = False
         """Whether the program answered the last call, even if it refused it."""
 
@@ -60,7 +61,13 @@ class ProgramClient(Closing):
         """Carries out a call."""
         return await on_loop(client_loop(self._cluster), lambda: self._invoke(call, timeout_s))
 
-    async def _invoke(self, call: Call, timeout_s: float) -> Completion:
+    async def act(self, action: str, node: str | None) -> Completion:
+        """Asks for an operator's action, which may be about a node. There is no time limit."""
+        about = {"name": node, "host": self._cluster.addresses[node]} if node else None
+        self._action = call = Call(action, action, freeze(about))
+        return await on_loop(client_loop(self._cluster), lambda: self._invoke(call, None))
+
+    async def _invoke(self, call: Call, timeout_s: float | None) -> Completion:
         sent = self.answered = False
         try:
             async with asyncio.timeout(timeout_s):
@@ -113,7 +120,7 @@ class ProgramClient(Closing):
     def _answered(self, call: Call, answer: Any) -> Completion:
         self.answered = isinstance(answer, dict) and "unknown" not in answer
         match answer:
-            case {"ok": value} if call == LEADER:
+            case {"ok": value} if call in (LEADER, self._action):
                 return Completion(Outcome.OK, freeze(value), node=self._answering)
             case {"ok": value} if call == SETTINGS:
                 return Completion(Outcome.OK, json.dumps(value), node=self._answering)

@@ -16,9 +16,15 @@ from harness.core.protocols import Client, ExternalContainers, NodeStatus, Targe
 from harness.core.settings import Settings
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
 from harness.core.values import Value, show
-from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.client_actions import ClassActions, ProgramActions
+from harness.target.adapters.custom.client_node import Node, node_of
 from harness.target.adapters.custom.client_settings import settings_of_class, settings_of_program
-from harness.target.adapters.custom.command_line import expand, needs_of
+from harness.target.adapters.custom.command_line import (
+    ANY_PLACE,
+    expand,
+    needs_of,
+    offer_other_commands,
+)
 from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.program_client import LEADER, ProgramClient
 from harness.target.adapters.custom.steps import Pauses
@@ -136,9 +142,15 @@ class CustomTarget:
         self._leader_error = "no node names one"
         if self._server:
             # Reports an unknown placeholder early.
-            expand(self._server, Place("n1", {"n1": "127.0.0.1"}, "", "", ""))
+            expand(self._server, ANY_PLACE)
         if options.server or (self._server and not self.programs):
             self.programs, self.folders = needs_of(self._server)
+        offer_other_commands(self, options)
+        self.operator_actions = (
+            ClassActions(self, options, self._client)
+            if isinstance(self._client, type)
+            else ProgramActions(self, options, self._client)
+        )
 
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""
@@ -300,7 +312,7 @@ class CustomTarget:
         false count as answers.
         """
         answers = await asyncio.gather(*(self._ask_leader(cluster, it) for it in nodes))
-        if any(isinstance(it, bool) or (it and _node_of(str(it), cluster)) for it in answers):
+        if any(isinstance(it, bool) or (it and node_of(str(it), cluster)) for it in answers):
             self.statuses = self._statuses
         else:
             for program in self._leader_programs.values():
@@ -320,7 +332,7 @@ class CustomTarget:
         for node, task in self._leader_calls.items():
             answer = task.result() if task.done() else None
             if answer is not None:
-                leader = node if answer is True else _node_of(str(answer), cluster)
+                leader = node if answer is True else node_of(str(answer), cluster)
                 if leader is None and answer:
                     self._unknown_leaders.add(str(answer))
                 role = "leader" if leader == node else "follower" if leader else "candidate"
@@ -345,17 +357,3 @@ class CustomTarget:
         except Exception as error:  # a client may raise anything if its node is down
             self._leader_error = f"the client's leader() raised {type(error).__name__}: {error}"
             return None
-
-
-def _node_of(answer: str, cluster: Cluster) -> str | None:
-    """Finds the node that ``leader()`` has named. None if it did not name exactly one node.
-
-    The answer may contain the name of the node, a part of its name (``a`` means the container
-    ``shop_a_1``), or its address.
-    """
-    if answer in cluster.nodes:
-        return answer
-    parts = answer.replace("/", " ").replace(":", " ").split()
-    named = [it for it in cluster.nodes if it in parts or cluster.addresses[it] in parts]
-    named = named or [it for it in cluster.nodes if {*parts} & {*re.split(r"[-_.]", it)}]
-    return named[0] if len(named) == 1 else None

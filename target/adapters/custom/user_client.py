@@ -253,9 +253,9 @@ class Instance(Closing):
         """Calls a method by its name."""
         return await self._run(partial(getattr(self._object, name), *args, **kwargs))
 
-    async def ask_in(self, spare: ClientThread, name: str) -> Any:
+    async def ask_in(self, spare: ClientThread, name: str, *args: object) -> Any:
         """Like :meth:`ask`, but uses the thread ``spare`` if the object has none of its own."""
-        return await self._run(getattr(self._object, name), spare)
+        return await self._run(partial(getattr(self._object, name), *args), spare)
 
     async def _run(self, act: Callable[[], Any], spare: ClientThread | None = None) -> Any:
         thread = self._thread or spare

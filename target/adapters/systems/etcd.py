@@ -15,15 +15,16 @@ from harness.core.operations import Call, Outcome
 from harness.core.programs import Program
 from harness.core.protocols import Client, NodeStatus, TargetOptions
 from harness.core.transactions import TXN
-from harness.target.adapters.custom.command_line import expand, needs_of
+from harness.target.adapters.custom.command_line import expand, needs_of, offer_other_commands
 from harness.target.adapters.http import HttpClient, query
 from harness.target.adapters.readiness import await_leader
 from harness.target.adapters.systems.builds import installed_or
-from harness.target.adapters.systems.etcd_store import EtcdStore
+from harness.target.adapters.systems.etcd_actions import EtcdActions
+from harness.target.adapters.systems.etcd_store import CLIENT_PORT, EtcdStore
 from harness.target.adapters.systems.etcd_transactions import EtcdClient
 from harness.target.adapters.systems.versioned import FUNCTIONS
 
-CLIENT_PORT, PEER_PORT = 2379, 2380
+PEER_PORT = 2380
 ELECTION_TIMEOUT_MS = 1000
 """The election time-out in milliseconds, which is etcd's default.
 
@@ -60,6 +61,8 @@ class EtcdTarget:
         self.needs_majority = not self._serializable
         self._names: dict[str, str] = {}  # member id → node, as far as known
         self._versions: set[str] = set()
+        offer_other_commands(self, options)
+        self.operator_actions = EtcdActions(self, options, self._names)
 
     def settings(self) -> Mapping[str, object]:
         """What the clients ask for, and the versions that the nodes have reported."""

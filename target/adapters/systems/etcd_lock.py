@@ -18,8 +18,8 @@ from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import Client, TargetOptions
 from harness.core.values import thaw
 from harness.target.adapters.http import Broken, HttpClient, NotSent
-from harness.target.adapters.systems.etcd import CLIENT_PORT, EtcdTarget
-from harness.target.adapters.systems.etcd_store import EtcdStore, base64_text, entry
+from harness.target.adapters.systems.etcd import EtcdTarget
+from harness.target.adapters.systems.etcd_store import CLIENT_PORT, EtcdStore, base64_text, entry
 from harness.target.adapters.systems.versioned import InDoubt, Refused, VersionedClient, apply_call
 
 LEASE_S = 2

@@ -12,6 +12,7 @@ from harness.core.values import Value, freeze
 from harness.target.adapters.http import HttpClient
 from harness.target.adapters.systems.versioned import Change, InDoubt, Refused, Versioned
 
+CLIENT_PORT = 2379
 REFUSED = (400, 404)
 """HTTP statuses of requests that are not valid, so they change nothing."""
 NOT_PROPOSED = ("raft proposal dropped", "etcdserver: too many requests")

@@ -1,0 +1,120 @@
+"""What faults need to know about an operator's actions on a third-party system."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Protocol, runtime_checkable
+
+from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.errors import NodeFailure
+from harness.core.protocols import HasCompaction, HasMembership, HasTransfer, NodeStatus, Target
+
+REMOVE, ADD, MEMBERS = "remove_member", "add_member", "members"
+TRANSFER, COMPACT = "transfer_leadership", "compact"
+
+NEEDS: Mapping[type, tuple[str, ...]] = {
+    HasMembership: (REMOVE, ADD),
+    HasTransfer: (TRANSFER,),
+    HasCompaction: (COMPACT,),
+}
+"""The actions with which a target implements each protocol."""
+
+ACTION_S = 20.0
+"""The time limit for one call of an action."""
+
+NO_INDEX = -1
+"""What ``compact`` returns if the system does not report how far it has compacted."""
+
+COMMAND = "{command}"
+"""The word that stands for a server's usual command in another command."""
+
+
+class OutcomeUnknown(NodeFailure):
+    """An action did not report its success, but may have taken effect."""
+
+
+class Operator(Protocol):
+    """Carries out actions on a system whose rules the harness does not know.
+
+    So a refused action is never a violation, and no node loses its data while it is a member.
+
+    Attributes:
+        named: the actions that only ``--nemesis action`` calls.
+        rejoins_empty: whether a removed node returns with an empty disk.
+    """
+
+    named: tuple[str, ...]
+    rejoins_empty: bool
+
+    def lacks(self, *actions: str) -> str | None:
+        """Why these actions cannot be called, and what to do. None if they can."""
+
+    def rejoining(self, place: Place) -> ServerSpec:
+        """The command of a node that returns with an empty disk. It may contain ``COMMAND``."""
+
+    async def unfinished(self, action: str) -> str:
+        """Waits for the calls of an action. Describes one that exceeded its time limit, if any."""
+
+    async def act(self, cluster: Cluster, action: str, node: str, timeout_s: float) -> object:
+        """Calls an action without arguments at a node, and returns its result.
+
+        Raises:
+            NodeFailure: the action did not report its success in time.
+        """
+
+
+def operator_of(target: object) -> Operator | None:
+    """The operator of a target. None if the target implements the protocols itself."""
+    return getattr(target, "operator_actions", None)
+
+
+def lacking(target: object, protocol: type) -> str | None:
+    """What to add so that a target has a protocol. None if it has it, or if nothing would help."""
+    operator = operator_of(target)
+    if operator is None or protocol not in NEEDS or isinstance(target, protocol):
+        return None
+    return operator.lacks(*NEEDS[protocol])
+
+
+def leader_of(statuses: Mapping[str, NodeStatus]) -> NodeStatus | None:
+    """The leader of the highest term. Without terms, the leader that most nodes name."""
+    named = Counter(it.leader for it in statuses.values() if not it.term)
+    leaders = (it for it in statuses.values() if it.role == "leader")
+    return max(leaders, key=lambda it: (it.term, named[it.node]), default=None)
+
+
+@runtime_checkable
+class HasUpgrade(Protocol):
+    """A target that has a command for another version of its server."""
+
+    def upgraded_server(self, place: Place) -> ServerSpec:
+        """The command that starts a node in the new version."""
+
+
+@runtime_checkable
+class ChangesCommand(Protocol):
+    """A :class:`~harness.core.cluster.ProcessControl` that can change a server's command."""
+
+    async def set_command(self, node: str, spec: ServerSpec) -> None:
+        """Sets the command for later starts.
+
+        A command with the word ``COMMAND`` extends the usual command. Any other one replaces it.
+        """
+
+
+def extended(usual: ServerSpec, by: ServerSpec) -> ServerSpec:
+    """The command ``by``, with the usual command instead of the word ``COMMAND``."""
+    argv = (word for it in by.argv for word in (usual.argv if it == COMMAND else (it,)))
+    return ServerSpec(tuple(argv), {**usual.env, **by.env})
+
+
+@runtime_checkable
+class FitsTarget(Protocol):
+    """A nemesis whose variants depend on the target."""
+
+    def unfit_variant(self, target: Target, variant: str | None) -> str | None:
+        """Why a variant does not work with a target. None if it works."""
+
+    def fit(self, target: Target) -> None:
+        """Lets later plans choose only among the variants that suit a target."""
