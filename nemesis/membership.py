@@ -22,7 +22,7 @@ from typing import Literal
 from harness.core.cluster import WipesData
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.faults import NOT_DONE, Effect, Proof
-from harness.core.operators import ACTION_S, REMOVE, lacking
+from harness.core.operators import ACTION_S, REMOVE
 from harness.core.operators import MEMBERS as LIST_MEMBERS
 from harness.core.protocols import (
     FaultContext,
@@ -99,7 +99,7 @@ def membership_of(context: FaultContext) -> HasMembership:
     return required(context.target, HasMembership, "the members of this system cannot be changed")
 
 
-def _why_unfit(target: Target, how: str | None) -> str | None:
+def why_unfit(target: Target, how: str | None) -> str | None:
     """Why an operator's plain actions do not allow a variant. None if they do."""
     operator = member_operator(target)
     if operator is None or how is None:
@@ -316,7 +316,7 @@ async def _await_turn(context: FaultContext, how: str) -> None:
     Raises:
         EnvironmentFailure: another fault did not end its changes in time, or ``how`` is unfit.
     """
-    if reason := _why_unfit(context.target, how):
+    if reason := why_unfit(context.target, how):
         raise EnvironmentFailure(reason)
 
     async def first() -> bool:
@@ -481,14 +481,11 @@ class Membership(Family):
 
     unfit_variants: Collection[str] = ()
 
-    def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        return lacking(target, HasMembership) or super().unfit(target, simulated=simulated)
-
     def unfit_variant(self, target: Target, variant: str | None) -> str | None:
-        return _why_unfit(target, variant)
+        return why_unfit(target, variant)
 
     def fit(self, target: Target) -> None:
-        self.unfit_variants = [it for it in self.variants if _why_unfit(target, it)]
+        self.unfit_variants = [it for it in self.variants if why_unfit(target, it)]
 
     def possible(self, nodes: int) -> list[str]:
         return [it for it in super().possible(nodes) if it not in self.unfit_variants]

@@ -16,6 +16,7 @@ from functools import partial
 
 from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec, FaultStep
+from harness.core.operators import lacking
 from harness.core.protocols import Fault, Target, Variant
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value
@@ -115,7 +116,7 @@ class Family:
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:  # noqa: ARG002
         kind, why = self.requires
-        return None if isinstance(target, kind) else why
+        return None if isinstance(target, kind) else lacking(target, kind) or why
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         """Chooses the parameters of one fault at random. They are plain JSON data."""

@@ -7,8 +7,8 @@ from random import Random
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, EffectSpan, Proof
-from harness.core.operators import ACTION_S, COMPACT, NO_INDEX, lacking, operator_of
-from harness.core.protocols import FaultContext, HasCompaction, Resolved, Target, Variant
+from harness.core.operators import ACTION_S, COMPACT, NO_INDEX, operator_of
+from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import on_all, required, wait_to_begin
 from harness.nemesis.planner import Draft, Family
@@ -101,9 +101,6 @@ class Snapshot(Family):
     injection = SnapshotFault
     requires = HasCompaction, "its nodes cannot compact their logs on request"
     variants: Mapping[str, Variant] = {**WHO, "all": Variant("every node")}
-
-    def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        return lacking(target, HasCompaction) or super().unfit(target, simulated=simulated)
 
     def turns(self, rng: Random, count: int, nodes: int, asked: str | None) -> tuple[str, ...]:
         """The variant of each of ``count`` faults.

@@ -8,14 +8,13 @@ from dataclasses import dataclass
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
-from harness.core.operators import ACTION_S, OutcomeUnknown, lacking, leader_of, operator_of
+from harness.core.operators import ACTION_S, OutcomeUnknown, leader_of, operator_of
 from harness.core.protocols import (
     FaultContext,
     HasLeader,
     HasTransfer,
     NodeStatus,
     Resolved,
-    Target,
     Variant,
 )
 from harness.core.values import Value
@@ -132,9 +131,6 @@ class Transfer(Family):
         "once": Variant("one transfer"),
         "row": Variant("several transfers, each as soon as the new leader is known"),
     }
-
-    def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        return lacking(target, HasTransfer) or super().unfit(target, simulated=simulated)
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         moves = 1 if draft.variant == "once" else draft.rng.randint(2, 4)

@@ -36,6 +36,11 @@ class Client:
     def write(self, key, value): ...
     def leader(self): ...
     def position(self): ...
+    def remove_member(self, node): ...
+    def add_member(self, node): ...
+    def transfer_leadership(self, node): ...
+    def compact(self): ...
+    def rebalance(self): ...
 
 
 def docker() -> DockerRuntime:
@@ -48,7 +53,7 @@ def docker() -> DockerRuntime:
 WAYS = {
     "simulated Raft": ("--runtime sim", SimRuntime),
     "real Raft": ("--target raft", NetnsRuntime),
-    "command": ("--server COMMAND --client FILE.py", NetnsRuntime),
+    "command": ("--server COMMAND --upgrade COMMAND --client FILE.py", NetnsRuntime),
     "Compose": ("--compose FILE --upgrade IMAGE --client FILE.py", docker),
     "containers": ("--containers a,b,c --client FILE.py", docker),
     "SSH": ("--hosts a,b,c --unit NAME --client FILE.py", SshRuntime),
@@ -63,6 +68,7 @@ def systems() -> Iterator[System]:
     for command, runtime in WAYS.values():
         options = dict(it.split() for it in command.split("--")[1:])
         client = Client if "client" in options else None
+        options |= {"actions": "remove_member,rebalance"} if client else {}
         system = System(spec_from({**options, "client": client, "workload": "register"}))
         system.picked = Picked(runtime(), "")  # type: ignore[arg-type]
         yield system
@@ -95,8 +101,9 @@ def page() -> str:
         INTRODUCTION,
         "| column | options |\n|---|---|",
         *(f"| {name} | `{command}` |" for name, (command, _) in WAYS.items()),
-        "\nThe [client](clients.md) has the optional methods `leader()` and `position()`. "
-        "[A target of your own](extending.md) can offer more, such as changes of the members.",
+        "\nThe [client](clients.md) has the optional methods `leader()` and `position()`, and the "
+        "[operators' actions](clients.md#operators-actions). With `--rejoin`, a command and "
+        "Compose have `membership:replace` instead of the other changes of the members.",
         "\n## Faults\n\nA variant is listed only if it differs from its [nemesis](nemeses.md).\n",
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "

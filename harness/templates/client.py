@@ -23,6 +23,16 @@ class Example:
     To test transactions, define ``transaction(self, ops)``. For ``[("r", 3), ("append", 3, 7)]`` it
     returns an answer for each step: ``[[1, 4], None]``. ``node.isolation`` is the level to ask for.
     A SQL database needs no class: pass its URL as --sql.
+
+    Further methods allow further faults (docs/clients.md). ``node`` is a ``harness.Node``:
+
+        leader(self)                       the leader's name or address, for kill:leader and others
+        remove_member(self, node)          --nemesis membership
+        add_member(self, node)
+        members(self)                      the names or addresses of the voters
+        transfer_leadership(self, node)    --nemesis transfer
+        compact(self)                      --nemesis snapshot
+        rebalance(self), or any name       --nemesis action:rebalance
     """
 
     def __init__(self, node: harness.Node) -> None:

@@ -14,7 +14,14 @@ from random import Random
 
 from harness.core.cluster import Cluster
 from harness.core.faults import Proof
-from harness.core.protocols import FaultContext, HasCompaction, HasMembership, NodeStatus, Variant
+from harness.core.protocols import (
+    FaultContext,
+    HasCompaction,
+    HasMembership,
+    NodeStatus,
+    Target,
+    Variant,
+)
 from harness.nemesis.faults import REFUSED, until
 from harness.nemesis.intact import MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.membership import (
@@ -23,6 +30,7 @@ from harness.nemesis.membership import (
     announce_change,
     membership_of,
     try_all_vote,
+    why_unfit,
 )
 from harness.nemesis.rounds.base import (
     ASK_S,
@@ -209,3 +217,6 @@ class Rivals(Steering):
     variants: Mapping[str, Variant] = {
         "halves": Variant("each half of the voters is asked to remove nodes of the other half")
     }
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        return super().unfit(target, simulated=simulated) or why_unfit(target, "race")

@@ -77,7 +77,11 @@ async def _ask(etcd: EtcdStore, what: str, **body: object) -> Any:
 async def _compact(etcd: EtcdStore) -> int:
     """Discards the old revisions of all keys. Returns the oldest revision that is left."""
     revision = (await _ask(etcd, "kv/range", key=base64_text("ready")))["header"]["revision"]
-    await _ask(etcd, "kv/compaction", revision=revision, physical=True)
+    try:
+        await _ask(etcd, "kv/compaction", revision=revision, physical=True)
+    except Refused as error:
+        if "has been compacted" not in str(error):  # by a request at another node
+            raise
     return int(revision)
 
 
