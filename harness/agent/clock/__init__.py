@@ -1,0 +1,1 @@
+"""Skews the clocks that the processes of any server read. docs/clock-skew.md explains how."""

@@ -1,0 +1,161 @@
+"""The agent's side of clock skew: starts the tracers, and shows them the processes of the nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import platform
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager, suppress
+from typing import Any
+
+from harness.agent import machines
+from harness.agent.clock.rules import SECOND, Skew
+from harness.agent.clock.vdso import Patch
+from harness.agent.helper import Helper
+from harness.agent.servers.processes import Find
+from harness.agent.tools import Refused, ToolFailed
+
+_DOWN_S, _RUNNING_S = 0.005, 0.25
+"""The time between two searches for new processes. The tracer finds children without a search."""
+
+
+class NodeClock:
+    """The clocks of one node. Methods raise ToolFailed if the tracer has died."""
+
+    def __init__(self, find: Find) -> None:
+        self._find = find
+        self._tracer: Helper | None = None
+        self._skew: dict[str, Any] | None = None
+        self._following: asyncio.Task[None] | None = None
+
+    def begin(self, skew: Mapping[str, Any]) -> None:
+        """Skews the clocks of the node's present and future processes.
+
+        Raises:
+            Refused: a process cannot be skewed. Then none is.
+        """
+        self.end()
+        if self._tracer is None:
+            _check_kernel()
+            self._tracer = _start_tracer()
+            machines.TRACERS.append(self._is_paused)
+        wanted = {"since": time.monotonic_ns(), **skew}
+        try:
+            Skew(**wanted)
+        except ValueError as error:
+            raise Refused(str(error)) from None
+        self._ask("begin", wanted)
+        self._skew, found = wanted, self._find()
+        if refusals := self._ask("attach", [it.pid for it in found]):
+            self.end()
+            raise Refused(refusals[0])
+        self._following = asyncio.create_task(self._follow(found))
+
+    def end(self) -> dict[str, int]:
+        """Ends the skew. Counts the processes whose clocks are ``right`` again, or ``wrong``."""
+        if self._following is not None:
+            self._following.cancel()
+        was_skewed, self._skew, self._following = self._skew is not None, None, None
+        return dict(self._ask("end")) if was_skewed else {"right": 0, "wrong": 0}
+
+    def reading(self) -> dict[str, int]:
+        """The errors of the clocks, if the server has read one since the previous call."""
+        if self._skew is None or not (found := self._ask("reading")):
+            return {}
+        at, wall, monotonic = found
+        return {"age_ns": time.monotonic_ns() - at, "wall_ns": wall, "monotonic_ns": monotonic}
+
+    def before_exec(self) -> Callable[[], None] | None:
+        """The ``preexec_fn`` with which a new server is skewed from its first instruction on."""
+        tracer = self._tracer
+
+        def attach() -> None:
+            with suppress(ToolFailed):
+                if tracer is not None:
+                    tracer.ask(["attach", [os.getpid()]])
+
+        return attach if self._skew else None
+
+    @contextmanager
+    def untraced(self) -> Iterator[None]:
+        """Interrupts the skew for a block that traces the server itself."""
+        if self._skew:
+            self._ask("end")
+        try:
+            yield
+        finally:
+            if self._skew:
+                self._ask("begin", self._skew)
+
+    def close(self) -> None:
+        """Waits until the tracer has ended the skew, and has exited."""
+        if self._tracer is not None:
+            machines.TRACERS.remove(self._is_paused)
+            self._tracer.close()
+            self._tracer = None
+
+    async def _follow(self, found: list[machines.Process]) -> None:
+        with suppress(ToolFailed):  # The end of the skew reports it.
+            while True:
+                due = time.monotonic() + _RUNNING_S
+                await asyncio.sleep(_DOWN_S)
+                while found and time.monotonic() < due and machines.start_time(found[0].pid):  # noqa: ASYNC110
+                    await asyncio.sleep(4 * _DOWN_S)
+                if found := self._find():
+                    self._ask("attach", [it.pid for it in found])
+
+    def _is_paused(self, pid: int) -> bool:
+        with suppress(ToolFailed):
+            return self._skew is not None and bool(self._ask("is_paused", pid))
+        return False
+
+    def _ask(self, *request: object) -> Any:
+        if self._tracer is None:
+            raise ToolFailed("the helper that skews clocks has died")
+        try:
+            return self._tracer.ask(request)
+        except ToolFailed:
+            self.close()
+            raise
+
+
+def _start_tracer() -> Helper:
+    return Helper("clock.tracer", "skews clocks", ())
+
+
+def _check_kernel() -> None:
+    if platform.machine() != "x86_64" or sys.maxsize < 1 << 32:
+        raise Refused(f"clock skew needs an x86-64 machine, and this one is {platform.machine()}")
+    if [int(it) for it in re.findall(r"\d+", platform.release())[:2]] < [5, 3]:
+        raise Refused(f"clock skew needs Linux 5.3 or newer, and this is {platform.release()}")
+    try:
+        Patch.of_this_kernel()
+    except OSError as error:
+        raise Refused(f"clock skew needs a kernel with a vDSO ({error.strerror})") from None
+
+
+_TRIAL = "import os, time; os.read(0, 1); print(int(time.time()))"
+_TRIAL_S = 3600
+
+
+def why_unavailable() -> str | None:
+    """Skews a process of its own. Returns None if that works, otherwise the reason."""
+    try:
+        _check_kernel()
+        with ExitStack() as stack:
+            argv, pipe = [sys.executable, "-I", "-S", "-c", _TRIAL], subprocess.PIPE
+            child = stack.enter_context(subprocess.Popen(argv, stdin=pipe, stdout=pipe))
+            tracer = stack.enter_context(closing(_start_tracer()))
+            tracer.ask(["begin", {"since": time.monotonic_ns(), "offset_ns": _TRIAL_S * SECOND}])
+            for _ in range(3):  # A busy machine may not stop the process in time.
+                if refusals := tracer.ask(["attach", [child.pid]]):
+                    return f"clock skew failed in a trial: {refusals[0].partition(': ')[2]}"
+            shown = int(child.communicate()[0] or 0)
+    except (Refused, ToolFailed, OSError) as error:
+        return str(error)
+    return None if shown > time.time() + _TRIAL_S / 2 else "clock skew had no effect in a trial"

@@ -1,0 +1,341 @@
+"""The helper process that traces the processes of one node while their clocks are skewed.
+
+It patches each new program before its first instruction, and converts deadlines. It ends the skew
+when the agent ends in any way. If it is killed itself, the lease of the patch runs out.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import resource
+import signal
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from harness.agent import helper, linux
+from harness.agent.clock import calls, ptrace, stub
+from harness.agent.clock.process import Process
+from harness.agent.clock.rules import SECOND, Skew
+from harness.agent.clock.vdso import Patch
+from harness.agent.tools import Refused
+
+LEASE_NS = 4 * SECOND
+_RENEW_NS = SECOND // 2
+_WAIT_S, _POLL_S = 1.0, 0.0002
+_HANDLER_TRIES = 20
+"""After this number of looks, an address on a stack is taken for the rest of an old signal."""
+_FORBIDDEN = (
+    "ptrace is not permitted. It needs root or CAP_SYS_PTRACE, or the server's user and sysctl "
+    "kernel.yama.ptrace_scope=0"
+)
+_GONE = (ProcessLookupError, FileNotFoundError)
+_SIGNALS = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+
+
+class Tracer:
+    """Traces processes. Its public methods are the requests of the agent."""
+
+    def __init__(self) -> None:
+        self._patch = Patch.of_this_kernel()
+        self._skew: Skew | None = None
+        self._until = 0
+        self._threads: dict[int, int] = {}
+        """Each traced thread → the ID of its process."""
+        self._processes: dict[int, Process] = {}
+        self._at_exit: dict[int, calls.AtExit] = {}
+        self._paused: set[int] = set()
+        self._reading: tuple[int, int, int] | None = None
+
+    def begin(self, skew: Mapping[str, Any]) -> None:
+        """Sets the skew for :meth:`attach`. Ends the previous one."""
+        self.end()
+        for process in self._processes.values():
+            process.rules = None
+        self._skew, self._until = Skew(**skew), time.monotonic_ns() + LEASE_NS
+
+    def attach(self, pids: Sequence[int]) -> list[str]:
+        """Skews those of these processes that are not skewed yet. Returns the refusals.
+
+        A process that does not stop outside the vDSO in time is left for the next call.
+        """
+        refusals: list[str] = []
+
+        def attempt(pid: int, act: Callable[[int], object]) -> object:
+            try:
+                return act(pid)
+            except (OSError, Refused) as error:
+                if not isinstance(error, _GONE) and _lives(pid):
+                    refusals.append(f"process {pid}: {getattr(error, 'strerror', error)}")
+            return None
+
+        def patch(pid: int) -> None:
+            if self._skew and not self._is_skewed(pid):
+                self._processes[pid].skew(self._skew, since, self._until)
+
+        self.handle_stops()
+        deadline = time.monotonic() + _WAIT_S
+        new = [it for it in pids if self._skew and not self._is_skewed(it)]
+        held = [it for it in new if attempt(it, lambda pid: self._hold(pid, deadline, clear=True))]
+        since = time.monotonic_ns()
+        for pid in held:
+            attempt(pid, patch)
+        self.handle_stops()
+        return refusals
+
+    def end(self) -> dict[str, int]:
+        """Ends the skew and the tracing. Counts the processes that are right, and the others."""
+        deadline, held, results = time.monotonic() + _WAIT_S, set(), []
+        for pid in set(self._threads.values()):
+            with suppress(OSError, Refused):
+                if self._hold(pid, deadline, clear=False):
+                    held.add(pid)
+        for pid, process in self._processes.items():
+            with suppress(OSError):
+                process.lease(0)
+                process.want_reading(wanted=False)
+                results.append(pid not in held or process.restore())
+        self._skew = self._reading = None
+        deadline, paused = time.monotonic() + _WAIT_S, set(self._paused)
+        # A paused thread runs in the kernel for a moment, and must not be taken for a resumed one.
+        while time.monotonic() < deadline and (self._threads or "R" in map(_state, paused)):
+            self.handle_stops()
+            time.sleep(_POLL_S)
+        return {"right": sum(results), "wrong": results.count(False)}
+
+    def reading(self) -> tuple[int, int, int] | None:
+        """When a process read a clock since the last call, and the errors that it calculated."""
+        found, self._reading = self._reading, None
+        for process in self._processes.values() if self._skew else ():
+            with suppress(OSError):
+                process.want_reading(wanted=True)
+        return found
+
+    def is_paused(self, pid: int) -> bool:
+        """Whether a signal has stopped a process. /proc shows the same for each system call."""
+        self.handle_stops()
+        return pid in self._paused
+
+    def renew(self) -> None:
+        """Extends the lease of all processes."""
+        now = time.monotonic_ns()
+        is_late, self._until = now > self._until - 2 * _RENEW_NS, now + LEASE_NS
+        for process in self._processes.values() if self._skew else ():
+            if is_late:  # Its monotonic clock may be right already. `attach` skews it anew.
+                process.rules = None
+            with suppress(OSError):
+                process.lease(self._until)
+
+    def _is_skewed(self, pid: int) -> bool:
+        return pid in self._processes and self._processes[pid].rules is not None
+
+    # -- stopping all threads --------------------------------------------------------------------
+
+    def _hold(self, pid: int, deadline: float, *, clear: bool) -> bool:
+        """Keeps a process from running until :meth:`handle_stops`. Returns whether this worked.
+
+        With ``clear``, no thread is inside the vDSO.
+        """
+        seen: set[int] = set()
+        while new := {int(it.name) for it in Path(f"/proc/{pid}/task").iterdir()} - seen:
+            seen |= new
+            living = [it for it in new if self._interrupt(it, pid)]
+            if living and pid not in self._processes:
+                self._processes[pid] = Process(pid, self._patch)
+            if not all(self._await_rest(it, pid, deadline, clear=clear) for it in living):
+                return False
+        return pid in self._processes
+
+    def _interrupt(self, thread: int, pid: int) -> bool:
+        with suppress(*_GONE):
+            if thread not in self._threads:
+                _seize(thread)
+            ptrace.request(ptrace.INTERRUPT, thread)
+            self._threads[thread] = pid
+            return True
+        return False
+
+    def _await_rest(self, thread: int, pid: int, deadline: float, *, clear: bool) -> bool:
+        tries = 0
+        with suppress(ChildProcessError, *_GONE):
+            while process := self._processes.get(pid):
+                if position := ptrace.position(thread):
+                    if not (clear and _is_inside(process, *position, tries)):
+                        return True
+                    tries += 1
+                    stopped, status = os.waitpid(thread, ptrace.ALL_THREADS | os.WNOHANG)
+                    if stopped:
+                        self._handle([(thread, status)])
+                    if thread in self._paused:
+                        return False
+                time.sleep(_POLL_S)
+                ptrace.request(ptrace.INTERRUPT, thread)
+                if time.monotonic() > deadline:
+                    return False
+        return True
+
+    # -- stops of threads ------------------------------------------------------------------------
+
+    def handle_stops(self) -> None:
+        """Lets all stopped threads continue. They are collected first, so that none starves."""
+        stops = []
+        with suppress(ChildProcessError):
+            while (stop := os.waitpid(-1, ptrace.ALL_THREADS | os.WNOHANG))[0]:
+                stops.append(stop)
+        self._handle(stops)
+
+    def _handle(self, stops: Iterable[tuple[int, int]]) -> None:
+        for thread, status in stops:
+            if not os.WIFSTOPPED(status):
+                self._forget(thread)
+                continue
+            event, number = status >> 16, os.WSTOPSIG(status)
+            with suppress(OSError, Refused):  # It was killed, or has passed a bad address.
+                if thread not in self._threads:
+                    self._on_new(thread)
+                if number == ptrace.IN_SYSCALL:
+                    self._on_call(thread)
+                elif event == ptrace.EVENT_EXEC:
+                    self._on_exec(thread)
+                elif event == ptrace.EVENT_STOP and number == signal.SIGTRAP:
+                    calls.hide_interruption(thread)
+            with suppress(ProcessLookupError):
+                self._continue(thread, event, number)
+
+    def _continue(self, thread: int, event: int, number: int) -> None:
+        self._paused.discard(thread)
+        if event == ptrace.EVENT_STOP and self._skew is None:
+            ptrace.request(ptrace.DETACH, thread)
+            self._forget(thread)
+        elif event == ptrace.EVENT_STOP and number != signal.SIGTRAP:
+            self._paused.add(thread)
+            ptrace.request(ptrace.LISTEN, thread)
+        else:
+            if self._skew is None:  # It must leave its system call with its own registers.
+                ptrace.request(ptrace.INTERRUPT, thread)
+            is_signal = not event and number != ptrace.IN_SYSCALL
+            ptrace.request(ptrace.SYSCALL, thread, number if is_signal else 0)
+
+    def _forget(self, thread: int) -> None:
+        pid = self._threads.pop(thread, 0)
+        self._at_exit.pop(thread, None)
+        self._paused.discard(thread)
+        if pid in self._processes and pid not in self._threads.values():
+            self._processes.pop(pid).memory.close()
+
+    def _on_new(self, thread: int) -> None:
+        self._threads[thread] = int(ptrace.status(thread, "Tgid"))
+        if self._threads[thread] == thread:
+            process = self._processes[thread] = Process(thread, self._patch)
+            if self._skew is None:
+                process.restore()
+            elif (since := process.inherited()) is not None:
+                is_current = since >= self._skew.wall.since
+                process.skew(self._skew, since if is_current else time.monotonic_ns(), self._until)
+
+    def _on_exec(self, pid: int) -> None:
+        since = time.monotonic_ns()
+        if before := self._processes.pop(pid, None):
+            before.memory.close()
+            since = before.rules.monotonic.since if before.rules else since
+        for thread in (pid, ptrace.former_id(pid)):
+            self._forget(thread)
+        self._threads[pid] = pid
+        if self._skew:
+            self._processes[pid] = Process(pid, self._patch)
+            self._processes[pid].skew(self._skew, since, self._until)
+
+    def _on_call(self, thread: int) -> None:
+        kind, architecture, at, stack, number, *arguments = ptrace.system_call(thread)
+        if kind != ptrace.ENTRY:
+            if at_exit := self._at_exit.pop(thread, None):
+                at_exit(number)
+            if number == -errno.EINTR:  # Only in the stop that follows can the call be repeated.
+                ptrace.request(ptrace.INTERRUPT, thread)
+        elif number in calls.WITH_TIMES and architecture == ptrace.X86_64:
+            process = self._processes.get(self._threads[thread])
+            if process and process.rules:
+                call = calls.Call(thread, process.memory, process.rules, stack, number, arguments)
+                if at_exit := self._on_time(process, call, in_vdso=at in process.memory.vdso):
+                    self._at_exit[thread] = at_exit
+
+    def _on_time(self, process: Process, call: calls.Call, *, in_vdso: bool) -> calls.AtExit | None:
+        def skew_result(result: int) -> None:
+            if self._skew and process.rules is call.rules and call.skew_result(result):
+                self._reading = time.monotonic_ns(), call.rules.error(0), call.rules.error(1)
+
+        if call.number not in calls.READS:
+            return call.convert_deadline()
+        if not in_vdso:
+            return skew_result
+        if self._skew and (call.number, call.arguments[0]) == (calls.CLOCK_GETTIME, stub.REPORT):
+            wall, monotonic = (ctypes.c_int64(it).value for it in call.arguments[1:3])
+            self._reading = time.monotonic_ns(), wall, monotonic
+            process.want_reading(wanted=False)
+        return None
+
+
+def _is_inside(process: Process, stack: int, at: int, tries: int) -> bool:
+    return at in process.memory.vdso or (
+        tries < _HANDLER_TRIES and process.may_return_into_jump(stack)
+    )
+
+
+def _seize(thread: int) -> None:
+    try:
+        ptrace.seize(thread)
+    except PermissionError:
+        tracer = int(ptrace.status(thread, "TracerPid"))
+        if tracer == os.getpid() or not _lives(thread):
+            return
+        raise Refused(f"process {tracer} traces it already" if tracer else _FORBIDDEN) from None
+
+
+
+
+def _state(thread: int) -> str:
+    try:
+        return ptrace.status(thread, "State")
+    except OSError:
+        return "X"
+
+
+def _lives(thread: int) -> bool:
+    """Whether a thread still has its memory. It gives it up before it becomes a zombie."""
+    with suppress(OSError):
+        return not Path(f"/proc/{thread}/statm").read_bytes().startswith(b"0 ")
+    return False
+
+
+def main(descriptors: Sequence[int]) -> None:
+    """Serves the agent until it ends, and then ends the skew."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(OSError, ValueError):  # Each process takes a file, and each call waits for this.
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        os.nice(-10)
+    tracer, timers, signals = Tracer(), helper.Timers(), ptrace.signal_file(_SIGNALS)
+
+    def on_signal() -> None:
+        if os.read(signals, 128)[0] != signal.SIGCHLD:
+            raise SystemExit
+        tracer.handle_stops()
+
+    def renew() -> None:
+        tracer.renew()
+        timers.add(time.monotonic_ns() + _RENEW_NS, renew)
+
+    def answer(request: list[Any]) -> object:
+        return getattr(tracer, request[0])(*request[1:])
+
+    timers.add(0, lambda: linux.die_with_parent(signal.SIGTERM))  # instead of SIGKILL
+    timers.add(0, renew)
+    try:
+        with suppress(ConnectionError):
+            helper.serve(descriptors[0], answer, {signals: on_signal}, timers)
+    finally:
+        tracer.end()
