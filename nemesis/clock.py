@@ -1,8 +1,8 @@
 """Clock faults: the clocks of servers show a wrong time or run at a wrong speed.
 
-The clock of the host is never changed. While a fault is in force, the servers are asked for their
-time again and again. :mod:`harness.nemesis.readings` judges from these readings whether the fault
-took effect.
+The clock of the host is never changed. While a fault is in force, the clocks are read in the
+servers again and again. :mod:`harness.nemesis.readings` judges from these readings whether the
+fault took effect.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import asyncio
 import itertools
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal
 
@@ -20,7 +20,8 @@ from harness.core.cluster import ClockSkew
 from harness.core.errors import UsageError
 from harness.core.faults import Proof
 from harness.core.machine_clocks import HasWallOffsets
-from harness.core.protocols import FaultContext, HasClockFile, HasLeader, Resolved, Target, Variant
+from harness.core.process_clocks import SkewsProcesses
+from harness.core.protocols import FaultContext, HasClockFile, HasLeader, Resolved, Variant
 from harness.core.units import MILLISECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import REFUSED, in_state, on_all, reasons, state_of, stop, until
@@ -99,6 +100,12 @@ class ClockFault:
         self.tasks: list[asyncio.Task[None]] = []
         self.first_true: dict[str, Reading] = {}
         """Node → the reading since which its monotonic clock has run at the true rate."""
+        self.control: SkewsProcesses | None = None
+        """Skews and reads the clocks, unless the servers do that themselves."""
+        self.began: dict[str, tuple[int, int]] = {}
+        """Node → the earliest and the latest time at which ``control`` began its skew."""
+        self.restored: dict[str, int] = {}
+        """Node → the number of processes whose clocks ``control`` has set right."""
 
     def what(self) -> str:
         """The skew as text: ``+2.5 s for 300 ms``, ``×1.5``, ``±800 ms every 120 ms``."""
@@ -112,7 +119,14 @@ class ClockFault:
             return f"±{size} every {period}"
         if self.monotonic_rate != 1:
             return f"monotonic clock ×{self.monotonic_rate:g}"
-        return f"×{self.rate:g}"
+        return f"{'wall clock ' if self.control and self.rate > 1 else ''}×{self.rate:g}"
+
+    def _use(self, control: SkewsProcesses) -> None:
+        """Avoids a fast monotonic clock, which would have to go back when the fault ends."""
+        self.control = control
+        self.monotonic_rate = round(min(self.monotonic_rate, 1 / self.monotonic_rate), 2)
+        rate = self.monotonic_rate
+        self.skews = {node: replace(it, monotonic_rate=rate) for node, it in self.skews.items()}
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Skews clocks, begins to read them, and waits until a reading shows the skew.
@@ -121,6 +135,9 @@ class ClockFault:
         are read, there is no proof of the skew. Then the fault also skews the clock of another
         node.
         """
+        clocks = context.cluster.clocks
+        if isinstance(clocks, SkewsProcesses) and not isinstance(context.target, HasClockFile):
+            self._use(clocks)
         # Prefers nodes whose clock no other fault skews. Late faults of this nemesis can overlap.
         free = [it for it in self.order if it not in context.held("clock")] or list(self.order)
         running = await in_state(context, free, "running")
@@ -128,7 +145,7 @@ class ClockFault:
         since_ns = _now_ns()
         await self._skew(context, ranked[: count_of(self.who, len(self.order))])
         self.tasks.append(asyncio.create_task(self._read_on(context, since_ns)))
-        if isinstance(context.target, HasLeader):
+        if self.control or isinstance(context.target, HasLeader):
             await until(partial(self._is_shown, context), EFFECT_LIMIT_S)
         if self.hold_ms:
             self.tasks.append(asyncio.create_task(self._jump_back(context)))
@@ -139,8 +156,23 @@ class ClockFault:
         # Noted before the call, so that `end` undoes a skew that failed halfway.
         context.take("clock", nodes)
         self.readings.update({node: {} for node in nodes})
-        clocks = context.cluster.clocks
-        await on_all(lambda it: clocks.skew(it, self.skews[it]), nodes, "clock not skewed")
+        await on_all(partial(self._set_wrong, context), nodes, "clock not skewed")
+
+    async def _set_wrong(self, context: FaultContext, node: str) -> None:
+        if self.control is None:
+            await context.cluster.clocks.skew(node, self.skews[node])
+            return
+        since_ns = _now_ns()
+        skew = replace(self.skews[node], monotonic_rate=self.monotonic_rate / max(1, self.rate))
+        await self.control.skew_processes(node, skew)
+        self.began[node] = since_ns, _now_ns()
+        await self.control.errors(node)
+
+    async def _set_right(self, context: FaultContext, node: str) -> None:
+        if self.control is None:
+            await context.cluster.clocks.skew(node, ClockSkew())
+        else:
+            self.restored.setdefault(node, await self.control.restore_processes(node))
 
     async def _is_shown(self, context: FaultContext) -> bool:
         """Whether a reading shows the skew.
@@ -159,7 +191,7 @@ class ClockFault:
     async def _jump_back(self, context: FaultContext) -> None:
         await asyncio.sleep(self.hold_ms / 1000)
         self.before_jump_back, self.readings = self.readings, {it: {} for it in self.readings}
-        await on_all(partial(_set_right, context), self.readings, "clock not set right")
+        await on_all(partial(self._set_right, context), self.readings, "clock not set right")
         # Readings taken meanwhile are dropped, because they may be from before or after the change.
         self.readings = {node: {} for node in self.readings}
 
@@ -185,6 +217,9 @@ class ClockFault:
         ``last_ns`` is the time of the previous reading. If a server process has started since then,
         its skew cannot have begun before ``last_ns``.
         """
+        if self.control is not None:
+            await self._collect(context, self.control)
+            return
         nodes, state = self.readings, context.cluster.processes.state
         before = {node: (await state(node)).starts for node in tuple(nodes)}
         answers = await self._read(context, ask_s)
@@ -198,6 +233,19 @@ class ClockFault:
             # If the server has not restarted meanwhile, the answer is from this process.
             if node in answers and (await state(node)).starts == starts:
                 process.add(answers[node])
+
+    async def _collect(self, context: FaultContext, control: SkewsProcesses) -> None:
+        """Adds what the servers have read. The skew of a node continues when they restart."""
+        nodes, is_monotonic = self.readings, self.monotonic_rate != 1
+        for node, began in tuple(self.began.items()):
+            # The monotonic clock of a new server begins to lose time at its start.
+            starts = (await context.cluster.processes.state(node)).starts if is_monotonic else 0
+            asked_ns = _now_ns()
+            if found := await control.errors(node):
+                error_ns = found.monotonic_ns if is_monotonic else found.wall_ns
+                times = asked_ns - found.age_ns, _now_ns() - found.age_ns
+                new = ProcessReadings(*began, is_monotonic)
+                nodes[node].setdefault(starts, new).add(Reading(*times, error_ns, error_ns))
 
     async def _read(self, context: FaultContext, ask_s: float) -> dict[str, Reading]:
         """Reads the clocks of the nodes that answer, and the true time before and after that."""
@@ -218,10 +266,12 @@ class ClockFault:
 
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that the clocks, as read by the servers, were skewed as planned."""
-        if not isinstance(context.target, HasLeader):
+        if not (self.control or isinstance(context.target, HasLeader)):
             return Proof(False, f"target {context.target.name} does not report its clock")
         await asyncio.gather(*self.tasks[1:])
         skewed = self.before_jump_back or self.readings
+        if self.control and not any(skewed.values()):
+            return Proof(False, f"no process of {' '.join(skewed)} read a clock")
         proof = judge(self.skews, {node: tuple(some.values()) for node, some in skewed.items()})
         still_off = [
             node
@@ -238,11 +288,15 @@ class ClockFault:
             task.cancel()
         context.release("clock")
         free = [node for node in self.readings if node not in context.held("clock")]
-        failed = await on_all(partial(_set_right, context), free)
+        failed = await on_all(partial(self._set_right, context), free)
         # Only now, because a bug in a task is raised here, and the clocks must be set right first.
         await stop(self.tasks)
         if failed:
             return Proof(False, f"clock not set right: {reasons(failed)}")
+        if self.control is not None:
+            nodes = " ".join(it for it in free if self.restored[it]) or "no server was skewed"
+            figures: dict[str, Value] = {"processes": sum(self.restored.values())}
+            return Proof(True, f"the kernel's clock functions are back: {nodes}", figures)
         return await self._true_again(context)
 
     async def _true_again(self, context: FaultContext) -> Proof:
@@ -294,10 +348,6 @@ def _wall_ns(context: FaultContext, node: str, shown_ns: int | None) -> int | No
     return shown_ns - context.cluster.wall_offset_ns(node)
 
 
-async def _set_right(context: FaultContext, node: str) -> None:
-    await context.cluster.clocks.skew(node, ClockSkew())
-
-
 def _now_ns() -> int:
     """The time of the event loop, in nanoseconds. The timers of this fault use the same clock."""
     return round(asyncio.get_running_loop().time() * 1e9)
@@ -316,7 +366,6 @@ class Clock(Family):
     name = capability = colour = "clock"
     letter = "C"
     injection = ClockFault
-    requires = HasClockFile, "its servers read the kernel's clock, which all nodes share"
     variants: Mapping[str, Variant] = {
         "offset": Variant("the wall clock jumps and stays wrong"),
         "drift": Variant("the wall clock and the monotonic clock run too fast or too slow"),
@@ -325,9 +374,6 @@ class Clock(Family):
         "jump": Variant("the wall clock jumps once, and soon jumps back", by_name=True),
         "monotonic": Variant("only the monotonic clock runs too fast or too slow", by_name=True),
     }
-
-    def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        return None if simulated else super().unfit(target, simulated=simulated)
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         """Draws the nodes and the skew. Offsets, strobes and times are log-uniform."""

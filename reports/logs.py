@@ -6,10 +6,13 @@ Adds to its lines the time since the start of the load, and marks when the viola
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from harness.core.effects import EffectSpan
 from harness.core.run import RunRecord
 from harness.core.units import SECOND, show_ms
+from harness.reports.skewed_times import true_times
 
 TIME = re.compile(r"(?<!\d)(\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9}))?(?!\d)")
 ZONE = re.compile(r"([+-])([01]\d):?([0-5]\d)(?![\d:])")
@@ -34,7 +37,7 @@ class Log:
     ``text`` starts a few lines before the violation, and ``earlier`` has the lines before ``text``.
     Otherwise ``text`` is the end of the log, and ``earlier`` is empty.
 
-    ``clock`` describes the wall clock of the node's machine, if this is not the harness's machine.
+    ``clock`` describes the node's wall clock, if it differed from the harness's.
     """
 
     earlier: str
@@ -46,18 +49,24 @@ class Log:
 def of_node(record: RunRecord, node: str, at_ns: int | None) -> Log:
     """The log of a node. ``at_ns`` is the time of the violation, in run nanoseconds."""
     text, zero_ns, clock = record.logs[node], record.wall_ns, record.machine_clocks.get(node)
-    if clock is None:
-        return view(text, zero_ns, record.duration_ns, at_ns)
-    offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
-    how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
-    words = f"The wall clock of this machine was {how} the harness's (± {error})."
-    if zero_ns is not None:
-        zero_ns += offset_ns
-        words += " The times in seconds on the left are corrected."
-    return replace(view(text, zero_ns, record.duration_ns, at_ns), clock=words)
+    skews = [it for fault in record.faults for it in fault.spans(node=node) if it.skew]
+    words = []
+    if clock is not None:
+        offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
+        how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
+        words.append(f"The wall clock of this machine was {how} the harness's (± {error}).")
+        zero_ns = None if zero_ns is None else zero_ns + offset_ns
+    if skews:
+        words.append("Faults skewed this server's clock, so some times in its log are wrong.")
+    if words and zero_ns is not None:
+        words.append("The times in seconds on the left are corrected.")
+        words += ["A question mark means that several times are possible."] * bool(skews)
+    return replace(view(text, zero_ns, record.duration_ns, at_ns, skews), clock=" ".join(words))
 
 
-def view(text: str, zero_ns: int | None, end_ns: int, at_ns: int | None) -> Log:
+def view(
+    text: str, zero_ns: int | None, end_ns: int, at_ns: int | None, skews: Sequence[EffectSpan] = ()
+) -> Log:
     """Marks the violation in a log, and adds the run time to each line that has a time of day.
 
     Args:
@@ -65,15 +74,22 @@ def view(text: str, zero_ns: int | None, end_ns: int, at_ns: int | None) -> Log:
         zero_ns: the wall clock (UTC) at run time zero. Without it no times are added.
         end_ns: the length of the run.
         at_ns: the time of the violation, in run nanoseconds.
+        skews: the effects that changed the server's clock.
     """
     lines: list[str] = []
     place = None
-    for line in text.splitlines():
-        at = None if zero_ns is None else run_time(line, zero_ns, end_ns)
-        if place is None and at is not None and at_ns is not None and at >= at_ns:
+    written = text.splitlines()
+    shown_ns = [None if zero_ns is None else run_time(it, zero_ns, end_ns) for it in written]
+    possible = iter(true_times([it for it in shown_ns if it is not None], skews, end_ns))
+    for line, has_time in zip(written, shown_ns, strict=True):
+        if has_time is None:
+            lines.append(line)
+            continue
+        times = next(possible)
+        if place is None and at_ns is not None and times[0] >= at_ns:
             place = len(lines)
             lines.append(f"{at_ns / SECOND:9.3f} s  ──── ✕ violation ────")
-        lines.append(line if at is None else f"{at / SECOND:9.3f} s  {line}")
+        lines.append(f"{'?':>9} s  {line}" if times[1:] else f"{times[0] / SECOND:9.3f} s  {line}")
     if place is None:
         return Log("", "\n".join(lines)[-LATER:], found=False)
     first = max(0, place - BEFORE)

@@ -19,7 +19,7 @@ from harness.runtime.sim import SimRuntime
 from harness.runtime.ssh import SshRuntime
 from harness.runtime.unmanaged import Unmanaged
 
-TOOLS = dict.fromkeys(("nft", "iptables", "nfqueue", "disks", "limits", "prlimit"))
+TOOLS = dict.fromkeys(("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks"))
 """The answer of an agent whose tools all work."""
 
 INTRODUCTION = """\

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.agent.clock import clocks
 from harness.agent.disk import disks
 from harness.agent.network import queueing, rules
 from harness.agent.servers import limits
@@ -22,6 +23,7 @@ def why_unavailable(guard: rules.Guard = rules.UNGUARDED) -> dict[str, str | Non
         "disks": _NO_DISKS if guard.lease else disks.why_unavailable(),
         "limits": limits.why_no_cgroups(),
         "prlimit": limits.why_no_prlimit(),
+        "clocks": clocks.why_unavailable(),
     }
 
 

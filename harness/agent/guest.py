@@ -33,6 +33,7 @@ from harness.agent.servers.commands import Command
 from harness.agent.servers.service import LOG_BYTES, Service
 from harness.agent.tools import Refused, ToolFailed
 
+_CLOCKS = "process-clocks"
 SILENCE_S = 6
 PROBE_PORT = 7411
 """The UDP port of the probes. It is fixed, so that a firewall between the machines can allow it."""
@@ -73,7 +74,9 @@ class Guest(Agent):
         await super()._handle(line)
 
     def _clean_up(self) -> None:
-        """Does nothing. :mod:`harness.agent.guardian` undoes the journal when no request runs."""
+        """:mod:`harness.agent.guardian` undoes the other faults when no request runs."""
+        for clock in self._clocks.values():
+            clock.close()
 
     def _service(self, node: str) -> Service:
         return self._services[self._machine(node).node]
@@ -137,6 +140,7 @@ class Guest(Agent):
         if self._links is not None:
             self._links.forget(node)
         self._probes.close(node)
+        self._clock(node).end()
         os.close(self._machines.pop(node).netns)
 
     def _lock(self, node: str, role: str, netns: int) -> None:
@@ -208,14 +212,15 @@ class Guest(Agent):
         async with self._turns[node]:
             service = self._service(node)
             if isinstance(service, Command):
-                await service.spawn(argv, env)
+                await service.spawn(argv, env, self._clock(node).before_exec())
             else:
                 await self._record(KILL, node, is_starting=True).start()
             self._journal.record(KILL, node, None)
 
     async def _do_kill(self, node: str) -> None:
         async with self._turns[node]:
-            await self._ending(node).kill()
+            with self._clock(node).untraced():
+                await self._ending(node).kill()
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:
         async with self._turns[node]:
@@ -242,6 +247,10 @@ class Guest(Agent):
         async with self._turns[node]:
             await self._service(node).resume()
             self._journal.record(PAUSE, node, None)
+
+    def _do_skew(self, node: str, **skew: float) -> None:
+        self._refuse_if_vital(node)
+        super()._do_skew(node, **skew)
 
     def _do_limit(
         self, node: str, name: str, cpu: float | None, memory: int | None, files: bool
@@ -301,6 +310,9 @@ def _lacks(machine: Machine) -> dict[str, str]:
             except PermissionError:
                 reason = "signals to another user's server need root, or sudo without a password"
                 found |= {"kill": reason, "pause": reason}
+                found[_CLOCKS] = (
+                    "tracing another user's server needs root, or sudo without a password"
+                )
     if reason := watchdogs.why_vital(machines.server_processes(machine)):
-        found |= dict.fromkeys(("kill", "pause", "cpu", "memory", "files"), reason)
+        found |= dict.fromkeys(("kill", "pause", "cpu", "memory", "files", _CLOCKS), reason)
     return found

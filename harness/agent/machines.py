@@ -21,6 +21,9 @@ Link = tuple[str, str]
 CLIENTS = "clients"
 """The name that stands for all clients, as the source of a link."""
 
+TRACERS: list[Callable[[int], bool]] = []
+"""For each tracer of the agent, a function that says whether a signal has stopped a process."""
+
 # Constants of linux/netlink.h, linux/sock_diag.h and net/tcp_states.h.
 _SOCK_DIAG, _BY_FAMILY, LISTEN = 4, 20, 10
 # Constants of linux/rtnetlink.h and linux/if_addr.h.
@@ -102,6 +105,8 @@ class Process:
     @property
     def stopped(self) -> bool:
         """Whether SIGSTOP has stopped it."""
+        if self.state == "t" and TRACERS:  # A traced process also stops at each system call.
+            return any(is_paused(self.pid) for is_paused in tuple(TRACERS))
         return self.state in "Tt"
 
 

@@ -17,6 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent import PROTOCOL, abilities, linux, machines
+from harness.agent.clock import containers
+from harness.agent.clock.clocks import NodeClock
 from harness.agent.disk import copies, disks, temporary
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import rules
@@ -61,6 +63,7 @@ class Agent:
         self._clients: ClientNetwork | None = None
         self._disks: disks.Disks | None = None
         self._limits: limits.Limits | None = None
+        self._clocks: dict[str, NodeClock] = {}
         self._peers: dict[str, Sequence[str]] = {}
         """The nodes of other agents → their addresses."""
         self._renewing: asyncio.Task[None] | None = None
@@ -123,6 +126,8 @@ class Agent:
             # This process is the init of its namespaces, so the kernel cleans up when it ends.
             # os._exit ends it at once, without the interpreter's own cleanup.
             os._exit(0)
+        for clock in self._clocks.values():
+            clock.close()
         own = [machine for machine in self._machines.values() if not machine.external]
         for machine in own:
             processes.send(machines.server_processes(machine), signal.SIGKILL)
@@ -162,6 +167,11 @@ class Agent:
     def _server(self, node: str) -> processes.Find:
         return partial(machines.server_processes, self._machine(node))
 
+    def _clock(self, node: str) -> NodeClock:
+        self._machine(node)
+        new = NodeClock(lambda: machines.server_processes(self._machine(node)))
+        return self._clocks.setdefault(node, new)
+
     # -- the cluster -----------------------------------------------------------------------------
 
     def _do_hello(self, probe: bool = False) -> Answer:
@@ -197,6 +207,7 @@ class Agent:
         """
         netns = linux.open_netns(server)
         self._add(Machine(node, address, netns, NO_HOME, external=True, besides=tuple(besides)))
+        self._clock(node).find = containers.processes_of(server)
 
     def _add(self, machine: Machine) -> None:
         """Adds a node, or replaces one that has got a new network namespace."""
@@ -320,7 +331,8 @@ class Agent:
     def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
-        return {"pid": processes.spawn(self._machine(node), argv, env)}
+        skew = self._clock(node).before_exec()
+        return {"pid": processes.spawn(self._machine(node), argv, env, skew)}
 
     async def _do_kill(self, node: str) -> None:
         await processes.send_until_effect(self._server(node), signal.SIGKILL)
@@ -356,6 +368,15 @@ class Agent:
         new = path.with_suffix(".new")
         new.write_text(json.dumps(skew) + "\n")
         new.replace(path)
+
+    def _do_skew(self, node: str, **skew: float) -> None:
+        self._clock(node).begin(skew)
+
+    def _do_unskew(self, node: str) -> Answer:
+        return {"processes": self._clock(node).end()}
+
+    def _do_clock_errors(self, node: str) -> Answer:
+        return self._clock(node).reading()
 
     def _do_copy(self, source: str | None, to: str, moves: dict[str, str], written: bool) -> Answer:
         original = Path(source) if source else None

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from harness.core.cluster import Link
+from harness.core.cluster import ClockSkew, Link
 
 
 class Effect(StrEnum):
@@ -41,6 +41,7 @@ class Effect(StrEnum):
     TAIL_LOST = "tail lost"
     """Accompanies ``DISK_DAMAGED`` if the end of a file is gone, which no server can notice."""
     DISK_EMPTIED = "disk emptied"
+    CLOCK_SKEWED = "clock skewed"
     MEMBERS_CHANGED = "members changed"
     """The nodes may or may not be voters."""
     VOTE_LOST = "vote lost"
@@ -71,6 +72,7 @@ class EffectSpan:
         start_ns: when the effect began. A fault leaves it at 0 to mean its own start.
         end_ns: when the harness began to undo the effect. None if it has not.
         detail: a text for reports, such as the damaged place.
+        skew: for ``CLOCK_SKEWED``, the skew, if it also applies to the times in the server's log.
     """
 
     kind: Effect
@@ -79,6 +81,7 @@ class EffectSpan:
     start_ns: int = 0
     end_ns: int | None = None
     detail: str = ""
+    skew: ClockSkew | None = None
 
     def overlaps(self, since_ns: float, until_ns: float) -> bool:
         """Whether the effect was in force at some time between these two."""

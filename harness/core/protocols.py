@@ -263,7 +263,7 @@ class HasTrace(Protocol):
 class HasClockFile(Protocol):
     """A target whose servers read the time from a file, so that the harness can change it.
 
-    All other servers read the clock of the kernel, which is the same for all nodes.
+    All other servers need :class:`~harness.core.process_clocks.SkewsProcesses`.
     """
 
     clock_file: str

@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from harness.core.cluster import Cluster, DiskTrouble, HasDisks, Link
+from harness.core.cluster import ClockSkew, Cluster, DiskTrouble, HasDisks, Link
 from harness.core.effects import Effect, EffectLog, EffectSpan
 from harness.core.power import tracker_of
 from harness.engine.views import view_of
@@ -30,6 +30,7 @@ BEGINS = {
 }
 ENDS = {
     "start": (Effect.DOWN, Effect.SHUT_DOWN, Effect.POWER_LOST),
+    "restore_processes": (Effect.CLOCK_SKEWED,),
     "resume": (Effect.PAUSED,),
     "repair": (Effect.DISK_DAMAGED, Effect.TAIL_LOST),
 }
@@ -42,12 +43,13 @@ class Recorder:
     def __init__(self, cluster: Cluster, log: EffectLog) -> None:
         self._log = log
         self._cuts: dict[str, list[Link]] = {}
-        parts = ["processes", "network", *["disks"] * isinstance(cluster, HasDisks)]
+        parts = ["processes", "network", "clocks", *["disks"] * isinstance(cluster, HasDisks)]
         self.cluster = view_of(cluster, **{it: self._view(getattr(cluster, it)) for it in parts})
 
     def _view(self, part: T) -> T:
         wrappers: dict[str, Act] = {it: partial(self._on_node, it) for it in BEGINS | ENDS}
         wrappers |= {"cut": self._cut, "damage": self._damage, "trouble": self._trouble}
+        wrappers |= {"skew": self._skew, "skew_processes": partial(self._skew, in_log=True)}
         offered = (it for it in wrappers if hasattr(part, it))
         return view_of(part, **{it: partial(wrappers[it], getattr(part, it)) for it in offered})
 
@@ -71,6 +73,13 @@ class Recorder:
         if links := [(it, to) for to, senders in drops.items() for it in senders]:
             self._cuts[owner] = links
             self._log.begin(Effect.CUT, links=links)
+
+    async def _skew(self, act: Act, /, node: str, skew: ClockSkew, *, in_log: bool = False) -> None:
+        self._log.end(Effect.CLOCK_SKEWED, (node,))
+        await act(node, skew)
+        if skew != ClockSkew():
+            at_ns, shown = self._log.now(), skew if in_log else None
+            self._log.spans.append(EffectSpan(Effect.CLOCK_SKEWED, (node,), (), at_ns, skew=shown))
 
     async def _damage(self, act: Act, /, node: str, how: str) -> Any:
         at_ns = self._log.now()

@@ -36,13 +36,14 @@ from harness.core.cluster import (
 )
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
+from harness.core.process_clocks import PROCESS_CLOCKS, ClockErrors
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
 SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late", "answers"))
-TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit")
+TOOLS = ("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks")
 _PROBE_TRIES = 3
 """How many datagrams a probe sends over a link at most. One could be lost in a full buffer."""
 
@@ -356,11 +357,10 @@ class Processes:
 
 
 class Clocks:
-    """Changes the clocks of servers that read their clock's skew from a file.
+    """Changes the clocks of servers.
 
-    Implements :class:`~harness.core.cluster.ClockControl`. The agent writes the file into the
-    node's home. Each change replaces the file by a rename, so the server never reads a half-written
-    file.
+    Implements :class:`~harness.core.cluster.ClockControl` for servers that read their skew from a
+    file in their home, and :class:`~harness.core.process_clocks.SkewsProcesses` for all others.
     """
 
     def __init__(self, agent: Requests) -> None:
@@ -368,6 +368,16 @@ class Clocks:
 
     async def skew(self, node: str, skew: ClockSkew) -> None:
         await self._agent.request("clock", node=node, **asdict(skew))
+
+    async def skew_processes(self, node: str, skew: ClockSkew) -> None:
+        await self._agent.request("skew", node=node, **asdict(skew))
+
+    async def restore_processes(self, node: str) -> int:
+        return int((await self._agent.request("unskew", node=node))["processes"])
+
+    async def errors(self, node: str) -> ClockErrors | None:
+        answer = await self._agent.request("clock_errors", node=node)
+        return ClockErrors(**answer) if answer else None
 
 
 class SelfContained:
@@ -481,6 +491,8 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
             tools = ("nfqueue",)
         case "cpu" | "memory":
             tools = ("limits",)
+        case _ if capability == PROCESS_CLOCKS:
+            tools = ("clocks",)
         case "files":
             tools = ("prlimit",)
         case "resources":

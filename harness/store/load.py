@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from harness.core.errors import HarnessError, UsageError
 from harness.core.explanation import Explanation
-from harness.core.faults import FaultRecord
+from harness.core.faults import Effect, FaultRecord
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE, ClockReading, MachineClock
 from harness.core.native import COMPILED
 from harness.core.operations import History, register
@@ -94,7 +94,7 @@ def load_run(folder: Path) -> RunRecord:
         duration_ns=duration_ns,
         load_ns=_load_phase(meta, duration_ns),
         roles=roles,
-        clocks=_clocks(samples, nodes, machines),
+        clocks=_skews(faults, duration_ns) | _clocks(samples, nodes, machines),
         logs=_logs(folder),
         wall_ns=next((sample.true_wall_ns - sample.at_ns for sample in samples), None),
         noticed=meta.noticed,
@@ -314,6 +314,22 @@ def _clocks(
                     offset -= machines[status.node].wall_offset_ns
                 clocks.setdefault(status.node, []).append((sample.at_ns, offset))
     return {node: tuple(readings) for node, readings in sorted(clocks.items())}
+
+
+def _skews(faults: Sequence[FaultRecord], last_ns: int) -> dict[str, tuple[tuple[int, int], ...]]:
+    """Clock offsets of servers that do not report their time, from the effects of faults."""
+    points: dict[str, dict[int, int]] = {}
+    for span in (it for fault in faults for it in fault.spans(Effect.CLOCK_SKEWED)):
+        if skew := span.skew:
+            end_ns = span.end_ns or last_ns
+            step_ns = max(skew.strobe_period_ns or (end_ns - span.start_ns) // 50, 10_000_000)
+            offsets = {
+                at: skew.offset_ns + round((skew.rate - 1) * n * step_ns) + n % 2 * skew.strobe_ns
+                for n, at in enumerate(range(span.start_ns, end_ns, step_ns))
+            }
+            for node in span.nodes:
+                points.setdefault(node, {0: 0, last_ns: 0}).update(offsets | {end_ns: 0})
+    return {node: tuple(sorted(it.items())) for node, it in sorted(points.items())}
 
 
 def _logs(folder: Path) -> dict[str, str]:

@@ -86,15 +86,12 @@ def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
 
 
 @pytest.mark.netns
-def test_clocks_that_cannot_be_skewed_are_refused_in_netns(tmp_path: Path) -> None:
+def test_clocks_are_skewed_in_netns(tmp_path: Path) -> None:
     need_etcd("netns")
-    done = harness(
-        *("run", "--target", "etcd", "--runtime", "netns", "--nemesis", "clock,kill"), cwd=tmp_path
-    )
-    assert done.returncode == 5
-    assert "Nemesis clock does not work here" in done.stderr
-    assert done.stderr.strip().endswith("--nemesis kill.")
-    assert list(tmp_path.iterdir()) == []
+    options = ("--runtime", "netns", "--nemesis", "clock:offset", "--time-limit", "6")
+    done = harness("run", "--target", "etcd", *options, cwd=tmp_path)
+    assert done.returncode == 0, done.stdout
+    assert "clock offset read in the server" in done.stdout + done.stderr
 
 
 @pytest.mark.netns

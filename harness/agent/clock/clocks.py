@@ -28,7 +28,7 @@ class NodeClock:
     """The clocks of one node. Methods raise ToolFailed if the tracer has died."""
 
     def __init__(self, find: Find) -> None:
-        self._find = find
+        self.find = find
         self._tracer: Helper | None = None
         self._skew: dict[str, Any] | None = None
         self._following: asyncio.Task[None] | None = None
@@ -50,18 +50,21 @@ class NodeClock:
         except ValueError as error:
             raise Refused(str(error)) from None
         self._ask("begin", wanted)
-        self._skew, found = wanted, self._find()
+        self._skew, found = wanted, self.find()
         if refusals := self._ask("attach", [it.pid for it in found]):
             self.end()
             raise Refused(refusals[0])
         self._following = asyncio.create_task(self._follow(found))
 
-    def end(self) -> dict[str, int]:
-        """Ends the skew. Counts the processes whose clocks are ``right`` again, or ``wrong``."""
+    def end(self) -> int:
+        """Ends the skew. Returns the number of processes that read the kernel's clocks again."""
         if self._following is not None:
             self._following.cancel()
         was_skewed, self._skew, self._following = self._skew is not None, None, None
-        return dict(self._ask("end")) if was_skewed else {"right": 0, "wrong": 0}
+        are_right = self._ask("end") if was_skewed else []
+        if not all(are_right):
+            raise ToolFailed("the clock functions of a process are still redirected")
+        return len(are_right)
 
     def reading(self) -> dict[str, int]:
         """The errors of the clocks, if the server has read one since the previous call."""
@@ -106,7 +109,7 @@ class NodeClock:
                 await asyncio.sleep(_DOWN_S)
                 while found and time.monotonic() < due and machines.start_time(found[0].pid):  # noqa: ASYNC110
                     await asyncio.sleep(4 * _DOWN_S)
-                if found := self._find():
+                if found := self.find():
                     self._ask("attach", [it.pid for it in found])
 
     def _is_paused(self, pid: int) -> bool:

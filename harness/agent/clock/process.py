@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import os
-import struct
+import re
 from contextlib import suppress
 from pathlib import Path
 
 from harness.agent.clock.rules import SECOND, SINCE, Rules, Skew
-from harness.agent.clock.vdso import JUMP_BYTES, Memory, Patch
+from harness.agent.clock.vdso import Memory, Patch
 
-_SIGNAL_FRAME_BYTES = 16384
+_STACK_BYTES = 16384
+_SIGNAL_FRAME = re.compile(rb"\x33\0{5}\x2b\0(?<=(.{8}).{16})", re.DOTALL)
+"""The segment registers in a ``sigcontext``. rip and the flags are before them."""
 
 
 class Process:
@@ -54,13 +56,11 @@ class Process:
             self._patch.remove(self.memory)
         return not self._patch.is_in(self.memory)
 
-    def may_return_into_jump(self, stack: int) -> bool:
-        """Whether a signal handler may have interrupted a thread in the bytes that a jump takes."""
+    def may_return_to_vdso(self, stack: int) -> bool:
+        """Whether a thread's stack shows that a signal has interrupted it in the vDSO."""
         with suppress(OSError):
-            frames = self.memory.read(stack, _SIGNAL_FRAME_BYTES)
-            entries = (self.memory.vdso.start + it for it in self._patch.entries)
-            inside = (at + it for at in entries for it in range(1, JUMP_BYTES))
-            return any(struct.pack("<Q", it) in frames for it in inside)
+            found = _SIGNAL_FRAME.findall(self.memory.read(stack, _STACK_BYTES))
+            return any(int.from_bytes(it, "little") in self.memory.vdso for it in found)
         return False
 
 

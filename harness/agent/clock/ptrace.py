@@ -65,10 +65,10 @@ def former_id(thread: int) -> int:
     return int.from_bytes(_buffer.raw[:8], "little")
 
 
-def position(thread: int) -> tuple[int, int] | None:
-    """rsp and rip of a thread, also of one that is frozen or waits for a disk. None if it runs."""
+def position(thread: int) -> tuple[int, int, int] | None:
+    """The system call (or -1), rsp and rip of a thread, even of a frozen one. None if it runs."""
     words = Path(f"/proc/{thread}/syscall").read_bytes().split()
-    return (int(words[-2], 16), int(words[-1], 16)) if words[1:] else None
+    return (int(words[0]), int(words[-2], 16), int(words[-1], 16)) if words[1:] else None
 
 
 def status(thread: int, field: str) -> str:

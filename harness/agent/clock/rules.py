@@ -41,7 +41,10 @@ class Rule:
         """The time that the clock shows."""
         passed = max(0, true)
         return (
-            true + self.offset + passed * self.slope // _ONE + passed // self.period % 2 * self.strobe
+            true
+            + self.offset
+            + passed * self.slope // _ONE
+            + passed // self.period % 2 * self.strobe
         )
 
     def reaches(self, deadline: int, now: int) -> int:
@@ -91,7 +94,9 @@ class Rules:
     def packed(self, until: int) -> bytes:
         """The data of the machine code, with a lease until this time."""
         rules = (self.wall, self.monotonic)
-        fields = (n for it in rules for n in (until - it.since, it.slope, it.offset, it.strobe, it.period))
+        fields = (
+            n for it in rules for n in (until - it.since, it.slope, it.offset, it.strobe, it.period)
+        )
         origins = (self._origins.get(it, 0) for it in range(_CLOCKS))
         return _LAYOUT.pack(self.monotonic.since, *fields, *origins)
 
@@ -122,18 +127,22 @@ class Skew:
         self._slope = round((rate * monotonic_rate - 1) * _ONE)
         if self.wall.slope <= -_ONE or not -_ONE < self._slope <= 0:
             raise ValueError("rates must be positive, and a monotonic clock cannot be fast")
-        # Measured once, so that all processes of the node agree exactly.
-        self._ahead = {it: _ahead(it) for it in WALL + MONOTONIC if it not in _PRECISE}
+        self._origins = {since: _times_at(since)}
+        """Each is measured once, so that related processes agree exactly."""
 
     def rules(self, since: int, namespace: tuple[int, int]) -> Rules:
         """The rules of a process whose monotonic clock is right until ``since``.
 
         ``namespace`` has the offsets of MONOTONIC and BOOTTIME in its time namespace.
         """
-        began = dict.fromkeys(WALL, self.wall.since)
-        began |= {it: since + namespace[it == _BOOTTIME] for it in MONOTONIC}
-        origins = {it: at + self._ahead[_PRECISE.get(it, it)] for it, at in began.items()}
+        times = self._origins.setdefault(since, _times_at(since))
+        origins = {it: times[it] + namespace[it == _BOOTTIME] for it in MONOTONIC}
+        origins |= {it: self._origins[self.wall.since][it] for it in WALL}
         return Rules(self.wall, Rule(since, self._slope), origins)
+
+
+def _times_at(since: int) -> dict[int, int]:
+    return {it: since + _ahead(_PRECISE.get(it, it)) for it in WALL + MONOTONIC}
 
 
 def _ahead(clock: int) -> int:

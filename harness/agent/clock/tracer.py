@@ -28,7 +28,8 @@ LEASE_NS = 4 * SECOND
 _RENEW_NS = SECOND // 2
 _WAIT_S, _POLL_S = 1.0, 0.0002
 _HANDLER_TRIES = 20
-"""After this number of looks, an address on a stack is taken for the rest of an old signal."""
+"""After this number of looks, the signal frame of a waiting thread is taken for an old one."""
+_SIGRETURN = 15
 _FORBIDDEN = (
     "ptrace is not permitted. It needs root or CAP_SYS_PTRACE, or the server's user and sysctl "
     "kernel.yama.ptrace_scope=0"
@@ -87,8 +88,8 @@ class Tracer:
         self.handle_stops()
         return refusals
 
-    def end(self) -> dict[str, int]:
-        """Ends the skew and the tracing. Counts the processes that are right, and the others."""
+    def end(self) -> list[bool]:
+        """Ends the skew and the tracing. Returns for each process whether its clocks are right."""
         deadline, held, results = time.monotonic() + _WAIT_S, set(), []
         for pid in set(self._threads.values()):
             with suppress(OSError, Refused):
@@ -105,7 +106,7 @@ class Tracer:
         while time.monotonic() < deadline and (self._threads or "R" in map(_state, paused)):
             self.handle_stops()
             time.sleep(_POLL_S)
-        return {"right": sum(results), "wrong": results.count(False)}
+        return results
 
     def reading(self) -> tuple[int, int, int] | None:
         """When a process read a clock since the last call, and the errors that it calculated."""
@@ -279,10 +280,9 @@ class Tracer:
         return None
 
 
-def _is_inside(process: Process, stack: int, at: int, tries: int) -> bool:
-    return at in process.memory.vdso or (
-        tries < _HANDLER_TRIES and process.may_return_into_jump(stack)
-    )
+def _is_inside(process: Process, call: int, stack: int, at: int, tries: int) -> bool:
+    is_idle = tries >= _HANDLER_TRIES and call not in (-1, _SIGRETURN)
+    return at in process.memory.vdso or (not is_idle and process.may_return_to_vdso(stack))
 
 
 def _seize(thread: int) -> None:
@@ -293,8 +293,6 @@ def _seize(thread: int) -> None:
         if tracer == os.getpid() or not _lives(thread):
             return
         raise Refused(f"process {tracer} traces it already" if tracer else _FORBIDDEN) from None
-
-
 
 
 def _state(thread: int) -> str:

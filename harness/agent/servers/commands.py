@@ -8,7 +8,7 @@ import shutil
 import socket
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -100,7 +100,12 @@ class Command(Service):
         found = descendants(keepers, find_processes(zombies=True)) if keepers else []
         return [it for it in found if it.pid not in keepers]
 
-    async def spawn(self, argv: Sequence[str], env: Mapping[str, str]) -> None:
+    async def spawn(
+        self,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        before_exec: Callable[[], None] | None = None,
+    ) -> None:
         """Starts the server as the user who has logged in. Its output is appended to its log.
 
         In a container, an empty ``argv`` stands for the container's original command.
@@ -126,6 +131,7 @@ class Command(Service):
                     cwd=None if self.own_place else self.home,
                     env=env,
                     start_new_session=True,
+                    preexec_fn=before_exec,  # noqa: PLW1509
                     **as_login_user(),
                 )
             processes.reap_later(keeper)

@@ -25,7 +25,12 @@ class SignalFailed(Exception):
     """A server did not reach the expected state in time after it got a signal."""
 
 
-def spawn(machine: Machine, argv: Sequence[str], env: Mapping[str, str]) -> int:
+def spawn(
+    machine: Machine,
+    argv: Sequence[str],
+    env: Mapping[str, str],
+    before_exec: Callable[[], None] | None = None,
+) -> int:
     """Starts a server in the node's network namespace. Its output is appended to the node's log.
 
     Returns:
@@ -44,6 +49,7 @@ def spawn(machine: Machine, argv: Sequence[str], env: Mapping[str, str]) -> int:
             cwd=machine.home,
             env={**base, "HOME": str(machine.home), **env},
             start_new_session=True,
+            preexec_fn=before_exec,  # noqa: PLW1509
         )
     return reap_later(child).pid
 

@@ -22,12 +22,14 @@ from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
 from harness.core.operators import FitsTarget, operator_of
 from harness.core.plan import REFERENCE, RunSpec
+from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import (
     AcceptsExternalContainers,
     Containers,
     ExplainsNodes,
     ExternalContainers,
     HasChoices,
+    HasClockFile,
     HasTrace,
     NeedsMajority,
     ReportsRevision,
@@ -313,6 +315,8 @@ class System(Hosting):
         if unfit:
             return f"target {self.target.name}: {unfit}"
         capability = capability_of(nemesis, variant)
+        if capability == "clock" and not (self.simulated or isinstance(self.target, HasClockFile)):
+            capability = PROCESS_CLOCKS
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):
             return (
                 f"disk faults are not possible {'on other machines' if self.remote else _EXTERNAL}"

@@ -48,7 +48,7 @@ def agent_container(name: str, image: str, labels: dict[str, str], *, disks: boo
     - NET_RAW: open the socket that iptables needs.
     - NET_BIND_SERVICE: be the name server of the clients.
     - SYS_ADMIN: enter a node's network, and create temporary namespaces to test tools.
-    - SYS_PTRACE: open the namespaces of processes that belong to other users.
+    - SYS_PTRACE: open the namespaces of processes that belong to other users, and skew clocks.
     - KILL: send signals to processes that belong to other users.
     - DAC_OVERRIDE: write the file with the clock's skew into a home that belongs to another user.
     - CHOWN and FOWNER: give copies of the user's files their owners and permissions.

@@ -20,7 +20,7 @@ from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, 
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.protocols import Containers
 from harness.runtime.client_network import ClientNetwork
-from harness.runtime.controls import BaseCluster, Resources, prepare_network
+from harness.runtime.controls import BaseCluster, Clocks, Resources, prepare_network
 from harness.runtime.docker import clients
 from harness.runtime.docker.calls import Calls, together
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
@@ -289,6 +289,7 @@ class ExternalProvisioner(Provisioner):
             network=network,
             processes=processes,
             resources=Resources(self.agent, groups.owner_name()),
+            clocks=Clocks(self.agent),
             publish=self.publish,
             client_network=await self._enter_clients(processes),
         )

@@ -23,7 +23,8 @@ NO_IMAGE = (
     'two lines "FROM python:3-slim" and "RUN apt-get update && apt-get install -y iptables"'
 )
 CAPABILITIES = (
-    "SYS_PTRACE",  # opens the network namespace of a Pod
+    "SYS_PTRACE",  # opens the network namespace of a Pod, and skews clocks
+    "DAC_OVERRIDE",  # skews the clocks of a server that does not run as root
     "SYS_ADMIN",  # enters it, and mounts the cgroups
     "NET_ADMIN",  # changes firewall rules
     "NET_RAW",  # sends delayed packets

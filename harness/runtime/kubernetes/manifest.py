@@ -35,6 +35,8 @@ _CONNECT_S = 90.0
 _TOOLS: dict[str, str | None] = {
     **dict.fromkeys(("nft", "iptables", "nfqueue", "prlimit")),
     "limits": "a container cannot change its own limits. Set them in the manifest",
+    "clocks": "the agent in a Pod of a manifest lacks CAP_SYS_PTRACE. Apply the manifest yourself, "
+    "and test its StatefulSet",
 }
 """What the agents can use. Whether ``--agent-image`` has a firewall shows only when it runs."""
 

@@ -12,6 +12,7 @@ from functools import cached_property
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.plan import RunSpec
+from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.runtime.controls import why_unavailable
 from harness.runtime.kubernetes.agent_pods import AgentPods
 from harness.runtime.kubernetes.kubectl import Kubectl
@@ -27,7 +28,15 @@ from harness.runtime.remote.site import Site
 MAX_NODES = 9
 _KINDS = ("sts", "statefulset", "statefulsets", "statefulset.apps", "statefulsets.apps")
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]*")
-_NEED_AGENTS = LINK_FAULTS | {"kill", "pause", "cpu", "memory", "files", "resources"}
+_NEED_AGENTS = LINK_FAULTS | {
+    "kill",
+    "pause",
+    "cpu",
+    "memory",
+    "files",
+    "resources",
+    PROCESS_CLOCKS,
+}
 _SPARE_S = 3 * 3600
 """How much longer than its load a run may take, mostly for the kubelet's back-off."""
 

@@ -16,6 +16,7 @@ from harness.agent.tools import NotRunning
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
+from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.runtime.controls import SHAPING, TOOLS, Clocks, Network, Resources, why_unavailable
 from harness.runtime.remote.agents import Agents, on_all, started
 from harness.runtime.remote.clocks import ClockReader
@@ -94,7 +95,7 @@ class RemoteRuntime(ABC):
         for node, connection in concerned.items():
             # The agent has tried prlimit with the server itself.
             reason = why_unavailable(capability, connection.hello["lacks"] | {"prlimit": None})
-            if reason and not connection.hello["root"]:
+            if reason and not connection.hello["root"] and capability != PROCESS_CLOCKS:
                 reason = "this needs root, or sudo without a password"
             lacks = agents.adopted[node]["lacks"]
             if reason := reason or next((lacks[it] for it in needed if it in lacks), None):

@@ -1,0 +1,39 @@
+"""Finds the true times of log lines that a server with a skewed clock has written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+
+from harness.core.effects import EffectSpan
+from harness.core.units import MILLISECOND
+
+SLACK_NS = 250 * MILLISECOND
+"""The error of the ends of a skew, and how far the lines of two threads may be out of order."""
+
+
+def true_times(shown: Sequence[int], spans: Sequence[EffectSpan], last_ns: int) -> list[list[int]]:
+    """The times at which each line may have been written, in ascending order.
+
+    A clock that jumps shows some times twice. The order of the lines often decides between them.
+    No line was written after ``last_ns``.
+    """
+    found = [sorted(_candidates(it, spans)) for it in shown]
+    low, high = -inf, last_ns
+    for times in reversed(found):
+        times[:] = [it for it in times if it <= high + SLACK_NS] or times
+        high = times[-1]
+    for times in found:
+        times[:] = [it for it in times if it >= low - SLACK_NS] or times
+        low = times[0]
+    return found
+
+
+def _candidates(shown: int, spans: Sequence[EffectSpan]) -> Iterator[int]:
+    yield shown  # Even during a skew, journald or the kubelet may have added the time.
+    for span in spans:
+        if skew := span.skew:
+            for jump_ns in {skew.offset_ns, skew.offset_ns + skew.strobe_ns}:
+                true = span.start_ns + round((shown - jump_ns - span.start_ns) / skew.rate)
+                if true != shown and span.overlaps(true - SLACK_NS, true + SLACK_NS):
+                    yield true
