@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.requirements import Picked
@@ -46,6 +46,7 @@ class Client:
 def docker() -> DockerRuntime:
     runtime = DockerRuntime()
     runtime._abilities = TOOLS
+    runtime._lacks_data = Mock(return_value=None)
     return runtime
 
 

@@ -382,6 +382,16 @@ class Agent:
         original = Path(source) if source else None
         return {"done": copies.copy(original, Path(to), moves, written=written)}
 
+    def _do_folders(self, modes: dict[str, int]) -> None:
+        for path, mode in modes.items():
+            copies.make_folder(Path(path), mode)
+
+    async def _do_reset(self, node: str, folders: list[tuple[str, str]]) -> Answer:
+        removed = await asyncio.to_thread(copies.reset, [(Path(a), Path(b)) for a, b in folders])
+        if self._disks is not None:
+            self._disks.ask(node, "settle_all")
+        return {"bytes": removed}
+
     # -- disks -----------------------------------------------------------------------------------
 
     def _do_disks(self, inside: dict[str, str]) -> None:

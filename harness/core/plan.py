@@ -64,6 +64,13 @@ class RunSpec:
     compose: str = _field(
         "", "--compose", "A Compose file that starts your system. Needs --client or --sql."
     )
+    data: tuple[str, ...] = _named(
+        (),
+        "--data",
+        "The folders in the containers of --compose that disk and power faults apply to, such as "
+        "/var/lib/db or db1:/data. Default: each node's own volumes.",
+        joined=True,
+    )
     containers: tuple[str, ...] = _field(
         (),
         "--containers",

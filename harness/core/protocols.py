@@ -392,11 +392,13 @@ class Containers:
         names: running containers by name, or a label ``name=value``. They keep running after the
             run.
         upgrade: the image with another version of the server, for faults that change the version.
+        data: the folders in the containers that hold the data, as ``FOLDER`` or ``NODE:FOLDER``.
     """
 
     compose: str = ""
     names: tuple[str, ...] = ()
     upgrade: str = ""
+    data: tuple[str, ...] = ()
 
 
 @runtime_checkable

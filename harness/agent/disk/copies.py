@@ -9,10 +9,13 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from pathlib import Path
+
+from harness.agent.machines import remove_content
+from harness.agent.tools import Refused
 
 MAX_BYTES = 1 << 30
 MAX_FILES = 100_000
@@ -70,6 +73,40 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
         with suppress(FileNotFoundError):
             _copy_entry(path, status, to / path.relative_to(source), moves)
     return "copied"
+
+
+def make_folder(path: Path, mode: int = 0o755) -> None:
+    """Creates a folder that the engine will mount, unless it exists.
+
+    Raises:
+        Refused: the path has a symbolic link, which might lead to the user's own files on the host.
+    """
+    for part in (*reversed(path.parents), path):
+        if part.is_symlink() or part.is_file():
+            raise Refused(f"{part.name} is a file or a symbolic link. Name a folder with --data.")
+    if not path.exists():
+        path.mkdir(parents=True)
+        path.chmod(mode)
+
+
+def reset(folders: Sequence[tuple[Path, Path]]) -> int:
+    """Replaces the content of folders, given as (original, folder). Returns the bytes removed.
+
+    A folder that exists keeps its owner and permissions, because another service may have set them.
+    """
+    existing = {to: to.lstat() for _, to in folders if to.exists()}
+    removed = 0
+    for source, to in folders:
+        make_folder(to)
+        removed += remove_content(to)
+        if copy(source, to, {}, written=True) != "copied":
+            raise Refused(
+                f"the data folder {to.name} starts with more than {MAX_BYTES >> 30} GiB or "
+                f"{MAX_FILES:,} files. Name a smaller one with --data."
+            )
+        if to in existing:
+            _copy_attributes(existing[to], to)
+    return removed
 
 
 def _walk(path: Path) -> Iterator[tuple[Path, os.stat_result]]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent import linux
+from harness.agent.disk import writeback
 from harness.agent.helper import Helper
 from harness.agent.machines import Machine
 
@@ -32,24 +33,30 @@ class Disks:
     def __init__(self, machines: Sequence[Machine], mount_points: Mapping[str, str]) -> None:
         """Mounts an empty disk in each node.
 
+        The disk of a node that is not among ``machines`` yet is mounted in the agent's namespace.
+
         Raises:
             OSError: the kernel refused.
         """
         self.mount_points = mount_points
-        self._nodes = [machine.node for machine in machines]
-        connections = [_open_device() for _ in machines]
+        self._nodes = [*mount_points]
+        inits = {machine.node: machine.init for machine in machines}
+        connections = [_open_device() for _ in mount_points]
         self._helper = Helper("disk.fuse", "keeps the nodes' disks", connections)
         # The helper answers only after it has entered a mount namespace of its own. It must not
         # inherit the mounts.
         self.ask(self._nodes[0], "counts")
-        for machine, connection in zip(machines, connections):
+        for node, connection in zip(mount_points, connections):
+            if node not in inits:
+                Path(mount_points[node]).mkdir()
             options = f"fd={connection},{_OPTIONS}"
-            target = mount_points[machine.node], "fuse", linux.MS_NOSUID_NODEV
+            target = mount_points[node], "fuse", linux.MS_NOSUID_NODEV
             mount = partial(linux.mount, "quorum", *target, options)
-            linux.in_mount_namespace(machine.init, mount)
+            linux.in_mount_namespace(inits.get(node), mount)
             # Only the helper may keep the connection open. Otherwise requests would wait for ever,
             # instead of failing, when the helper dies.
             os.close(connection)
+            writeback.watch(f"/proc/{inits.get(node) or 'self'}/root{mount_points[node]}")
 
     def ask(self, node: str, method: str, **arguments: Any) -> Any:
         """Sends a request for a node's disk. See :meth:`harness.agent.disk.fuse.Mount.request`.

@@ -32,7 +32,7 @@ _LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+
 _OF_TARGET = (
     *STARTS,
     *chain(*DETAILS.values()),
-    *("upgrade", "rejoin", "maelstrom", "nodes", "ready_timeout"),
+    *("upgrade", "rejoin", "data", "maelstrom", "nodes", "ready_timeout"),
 )
 PLACES = {
     **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
@@ -144,7 +144,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
             # The file's workload, nodes and runtime would not fit this other system.
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
-        dropped = (*STARTS, "upgrade", "rejoin", "yes", *unused)
+        dropped = (*STARTS, "upgrade", "rejoin", "data", "yes", *unused)
         file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)
 

@@ -23,6 +23,7 @@ MACHINE_OPTIONS = (*DETAILS, *DETAILS["hosts"], *DETAILS["kubernetes"], "contain
 NEEDED_BY = {
     **DETAILS,
     "pid_file": ("start_command",),
+    "compose": ("data",),
     "sql": ("sql_replica",),
 }
 

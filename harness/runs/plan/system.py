@@ -18,6 +18,7 @@ from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.cluster import Runtime
+from harness.core.data_folders import FindsDataFolders
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
 from harness.core.operators import FitsTarget, operator_of
@@ -57,8 +58,6 @@ from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.sql.target import SqlTarget
 from harness.workloads.definitions import probe_of
-
-_EXTERNAL = "in containers that the harness did not start"
 
 
 class ClientKind(Enum):
@@ -170,7 +169,8 @@ class System(Hosting):
             flag = "--actions" if spec.actions else "--rejoin"
             raise UsageError(f"Target {name} does not use {flag}. Remove it, or pass --client.")
         if self.servers.are_external:  # Runtimes and plug-ins ask for ExternalContainers.
-            found = Containers(spec.compose, () if self.remote else spec.containers, spec.upgrade)
+            names = () if self.remote else spec.containers
+            found = Containers(spec.compose, names, spec.upgrade, spec.data)
             cast(ExternalContainers, target).containers = found
         return target
 
@@ -318,9 +318,10 @@ class System(Hosting):
         if capability == "clock" and not (self.simulated or isinstance(self.target, HasClockFile)):
             capability = PROCESS_CLOCKS
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):
-            return (
-                f"disk faults are not possible {'on other machines' if self.remote else _EXTERNAL}"
-            )
+            if not isinstance(self.runtime, FindsDataFolders):
+                return "disk faults are not possible on other machines"
+            if reason := self.runtime.lacks_data(self.target.containers, self.spec.names):
+                return reason
         needed = (capability, *getattr(nemesis, "also_needs", ()))
         return next(filter(None, map(self.runtime.lacks, needed)), None)
 

@@ -19,7 +19,9 @@ from harness.runtime.transport import Agent
 
 COPIES = "/copies"
 """The folder in which the agent sees the volume with the copies."""
-_COPY_S = 600.0
+COPY_S = 600.0
+PATH_STARTS = ("/", ".", "~")
+"""The first characters that distinguish a path from the name of a volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +42,7 @@ def bind_external_volumes(file: File, path_of: Callable[[str], str]) -> None:
     ``path_of`` returns the folder of a volume, or an empty text if it has none.
     """
     entries = [it for service in file["services"].values() for it in service.get("volumes") or ()]
-    written = {source for source, writable in map(_parsed, entries) if writable}
+    written = {source for source, writable in map(parsed, entries) if writable}
     for key, volume in (file.get("volumes") or {}).items():
         if key in written and (external := (volume or {}).get("external")):
             name = external["name"] if isinstance(external, Mapping) else volume.get("name", key)
@@ -59,7 +61,7 @@ def sources(file: File, folder: Path) -> list[Source]:
     written: dict[Path, bool] = {}
     for _, _, path, writable in _mounts(file, folder):
         written[path] = written.get(path, False) or writable
-    paths = sorted(it for it in written if not _belongs_to_system(it))
+    paths = sorted(it for it in written if not belongs_to_system(it))
     return [
         Source(path, _mode(path) is not None, written[path], f"/originals/{number}")
         for number, path in enumerate(paths)
@@ -78,7 +80,7 @@ async def copy(agent: Agent, found: list[Source], moves: Mapping[str, str]) -> d
         elif source.written or moves or not source.exists:
             answer = await agent.request(
                 "copy",
-                _COPY_S,
+                COPY_S,
                 source=source.seen_at if source.exists else None,
                 to=f"{COPIES}/{_relative(source.path)}",
                 moves=moves,
@@ -122,26 +124,33 @@ def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bo
     Yields the list or mapping that holds each of them, its index or key there, its path on the
     host, and whether it is writable.
     """
-
-    def resolved(source: str) -> Path:
-        return Path(os.path.realpath(folder / Path(source.replace("$$", "$")).expanduser()))
-
     for service in file["services"].values():
         entries = service.get("volumes") or []
         for index, entry in enumerate(entries):
-            source, writable = _parsed(entry)
+            source, writable = parsed(entry)
             if isinstance(entry, Mapping):
                 if entry.get("type") == "bind":
-                    yield entry, "source", resolved(source), writable
-            elif source.startswith(("/", ".", "~")):
-                yield entries, index, resolved(source), writable
+                    yield entry, "source", resolved(source, folder), writable
+            elif source.startswith(PATH_STARTS):
+                yield entries, index, resolved(source, folder), writable
     for volume in (file.get("volumes") or {}).values():
-        options = (volume or {}).get("driver_opts") or {}
-        if {"bind", "rbind"} & {*str(options.get("o")).split(",")} and "device" in options:
-            yield options, "device", resolved(options["device"]), True
+        if device := device_of(volume or {}):
+            yield volume["driver_opts"], "device", resolved(device, folder), True
 
 
-def _parsed(entry: Any) -> tuple[str, bool]:
+def device_of(volume: Mapping[str, Any]) -> str:
+    """The host's folder that a named volume stands for. Empty if it is no bind mount."""
+    options = volume.get("driver_opts") or {}
+    is_bound = {"bind", "rbind"} & {*str(options.get("o")).split(",")}
+    return str(options.get("device", "")) if is_bound else ""
+
+
+def resolved(source: str, folder: Path) -> Path:
+    """The real path of a bind mount's source. ``folder`` is that of the Compose file."""
+    return Path(os.path.realpath(folder / Path(source.replace("$$", "$")).expanduser()))
+
+
+def parsed(entry: Any) -> tuple[str, bool]:
     """The source of an entry of ``volumes``, and whether it is writable. It may have no source."""
     if isinstance(entry, Mapping):
         return entry.get("source") or "", not entry.get("read_only")
@@ -163,7 +172,12 @@ def _mode(path: Path) -> int | None:
         return None
 
 
-def _belongs_to_system(path: Path) -> bool:
+def is_file(path: Path) -> bool:
+    """Whether a path is a regular file."""
+    return stat.S_ISREG(_mode(path) or 0)
+
+
+def belongs_to_system(path: Path) -> bool:
     """Whether a path is an interface to the system, which a copy could not replace."""
     mode = _mode(path)
     special = mode is not None and not (stat.S_ISDIR(mode) or stat.S_ISREG(mode))

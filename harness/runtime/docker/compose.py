@@ -17,14 +17,17 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import shlex
 import shutil
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, TypeAlias
 
 from harness.agent.disk.copies import with_moved_addresses
+from harness.core.cluster import ServerSpec
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets
@@ -39,7 +42,7 @@ NOT_BUILT = "images cannot be built, so existing ones are used"
 
 _BRIDGE_NAME = "com.docker.network.bridge.name"
 _READ_S = 30.0
-_START_S = 900.0
+START_S = 900.0
 """The time limit of a command. It is long, because images may have to be pulled and built."""
 
 _KILLED_WITH_HARNESS: Sequence[str] = ()
@@ -122,6 +125,11 @@ def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
     return chosen
 
 
+def image_of(file: File, service: str) -> str:
+    """A service's image. A built one has the name that Compose would choose, in every run."""
+    return str(file["services"][service].get("image") or f"{file['name']}-{service}")
+
+
 def fixed_subnets(file: File) -> list[str]:
     """The subnets that the file sets for its own bridge networks."""
     networks = (it or {} for it in (file.get("networks") or {}).values())
@@ -166,11 +174,10 @@ def for_run(
     services: File = {}
     for name, service in file["services"].items():
         changed = services[name] = dict(service)
-        changed["labels"] = _all_labels(service.get("labels"), labels)
+        changed["labels"] = _merged(service.get("labels"), labels)
         changed["logging"] = {"driver": "json-file"}
         if "build" in changed:
-            # The name that Compose would choose, but the same for every run.
-            changed.setdefault("image", f"{file['name']}-{name}")
+            changed["image"] = image_of(file, name)
         if name in chosen:
             ports = sorted({_container_port(port) for port in changed.pop("ports", [])})
             if publish:
@@ -196,31 +203,49 @@ def for_run(
     return others | {"services": services, "networks": networks, "volumes": volumes}
 
 
-async def start(
-    path: Path, project: str, original: str, say: Callable[[str], None], *services: str
-) -> None:
-    """Builds images and starts services.
+def with_command(service: File, spec: ServerSpec, of_image: Sequence[str]) -> File:
+    """A copy of a service with another command, and with more environment variables.
 
-    Without ``services``, this builds the images of all services that have a ``build`` section, and
-    starts all services. With ``services``, it only creates the containers of these services again,
-    from existing images.
-
-    ``path`` is the adapted file. ``original`` is the user's file, whose folder is Compose's project
-    directory.
-
-    Raises:
-        EnvironmentFailure: the services do not start; the message contains Compose's last lines.
+    The word ``{command}`` stands for the command that the service had. The entry point stays.
     """
-    folder = str(Path(original).parent)
-    base = [*command(), "--project-directory", folder, "-p", project, "-f", str(path)]
-    build_error = await _run_async([*base, "build"]) if not services else None
-    if build_error is not None:
-        say(f"{NOT_BUILT} ({build_error})")
-    # Many containers ignore SIGTERM, so they are killed soon.
-    options = ["--no-deps", "-t", "2"] if services else []
-    error = await _run_async([*base, "up", "-d", "--no-build", *options, *services])
-    if error is not None:
-        raise EnvironmentFailure(f"the Compose file does not start: {build_error or error}")
+    old = service.get("command")
+    if old is None:
+        # The engine ignores the image's command if the service has its own entry point.
+        old = [] if service.get("entrypoint") else [it.replace("$", "$$") for it in of_image]
+    old = shlex.split(old) if isinstance(old, str) else old
+    parts = (old if it == "{command}" else [it.replace("$", "$$")] for it in spec.argv)
+    return service | {
+        "command": [word for part in parts for word in part],
+        "environment": _merged(service.get("environment"), spec.env),
+    }
+
+
+async def execute(file: File, path: Path, project: str, original: str, *words: str) -> str | None:
+    """Runs a command of Compose, such as ``build``. Returns its last lines if it failed.
+
+    ``file`` is written to ``path`` for this. ``original`` is the user's file, whose folder is
+    Compose's project directory.
+    """
+    await asyncio.to_thread(path.write_text, json.dumps(file, indent=2) + "\n")
+    options = ["--project-directory", str(Path(original).parent), "-p", project, "-f", str(path)]
+    return await _run_async([*command(), *options, *words])
+
+
+async def provide_images(
+    file: File, original: str, names: Collection[str], has_image: Callable[[str], bool]
+) -> str | None:
+    """Builds the images of these services, and pulls the missing ones. Returns the first error."""
+    services = {
+        name: {**service, "image": image_of(file, name)}
+        for name, service in file["services"].items()
+    }
+    built = [it for it in names if "build" in services[it]]
+    named = {key: it for key, it in file.items() if key != "name"} | {"services": services}
+    with TemporaryDirectory() as folder:
+        do = partial(execute, named, Path(folder, "compose.json"), file["name"], original)
+        error = await do("build", *built) if built else None
+        missing = [it for it in names if it not in built and not has_image(services[it]["image"])]
+        return error or (await do("pull", *missing) if missing else None)
 
 
 async def _run_async(argv: Sequence[str]) -> str | None:
@@ -234,10 +259,10 @@ async def _run_async(argv: Sequence[str]) -> str | None:
         start_new_session=True,
     )
     try:
-        async with asyncio.timeout(_START_S):
+        async with asyncio.timeout(START_S):
             output, _ = await process.communicate()
     except TimeoutError:
-        return f"not done after {_START_S:.0f} s"
+        return f"not done after {START_S:.0f} s"
     finally:
         if process.returncode is None:
             process.kill()
@@ -280,15 +305,15 @@ def _is_bridge(network: Mapping[str, Any]) -> bool:
     return network.get("driver") in (None, "bridge")
 
 
-def _all_labels(given: Any, labels: Mapping[str, str]) -> dict[str, str]:
-    """Adds the run's ``labels`` to those that the file sets, which are a list or a mapping.
+def _merged(given: Any, added: Mapping[str, str]) -> dict[str, str]:
+    """Adds labels or variables to those that the file sets, which are a list or a mapping.
 
-    A dollar sign in the run's labels is written as ``$$``, because Compose would otherwise expand
+    A dollar sign in the added ones is written as ``$$``, because Compose would otherwise expand
     it.
     """
     if isinstance(given, list):
         given = dict(item.partition("=")[::2] for item in given)
-    return {**(given or {}), **{name: it.replace("$", "$$") for name, it in labels.items()}}
+    return {**(given or {}), **{name: it.replace("$", "$$") for name, it in added.items()}}
 
 
 def _is_external(thing: Any) -> bool:
@@ -297,7 +322,7 @@ def _is_external(thing: Any) -> bool:
 
 def _without_name(thing: Any, labels: Mapping[str, str]) -> File:
     kept = {key: value for key, value in (thing or {}).items() if key != "name"}
-    return kept | {"labels": _all_labels(kept.get("labels"), labels)}
+    return kept | {"labels": _merged(kept.get("labels"), labels)}
 
 
 def _joins_default(service: Mapping[str, Any]) -> bool:

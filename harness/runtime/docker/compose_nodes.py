@@ -64,11 +64,16 @@ def sentinels(services: Services) -> list[str]:
     return [name for name in services if _task(name, services) == _SENTINEL]
 
 
+def is_active(service: Mapping[str, Any]) -> bool:
+    """Whether Compose starts a service, judging by its profiles."""
+    active = {*os.environ.get("COMPOSE_PROFILES", "").split(",")}
+    return not service.get("profiles") or not active.isdisjoint(["*", *service["profiles"]])
+
+
 def _task(name: str, services: Services) -> str:
     """Why a service is no server of the cluster, judging by its own settings. May be empty."""
     service = services[name]
-    active = {*os.environ.get("COMPOSE_PROFILES", "").split(",")}
-    if service.get("profiles") and active.isdisjoint(["*", *service["profiles"]]):
+    if not is_active(service):
         return "its profile is not active"
     for other in services.values():
         needed = other.get("depends_on")

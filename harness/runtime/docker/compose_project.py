@@ -2,18 +2,42 @@
 
 from __future__ import annotations
 
-import json
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from harness.agent.machines import listening_ports
+from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure
-from harness.runtime.docker import bind_mounts, clients, compose, subnets
-from harness.runtime.docker.compose_nodes import sentinels
-from harness.runtime.docker.engine import SERVICE, ContainerStatus
+from harness.core.protocols import Containers
+from harness.runtime import disks
+from harness.runtime.docker import (
+    bind_mounts,
+    clients,
+    compose,
+    compose_data,
+    data_folders,
+    subnets,
+)
+from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
+from harness.runtime.docker.compose_nodes import is_active, sentinels
+from harness.runtime.docker.data_folders import Choice
+from harness.runtime.docker.engine import SERVICE, ContainerStatus, Engine
 from harness.runtime.docker.external import ExternalProvisioner, log_of
 from harness.runtime.docker.owner import RUN
+
+_POLL_S = 0.1
+
+
+def find_data(
+    engine: Engine, file: compose.File, containers: Containers, nodes: Sequence[str]
+) -> Choice:
+    """Chooses the data folders, with the images and external volumes that the engine has now."""
+    folder = Path(containers.compose).resolve().parent
+    bind_mounts.bind_external_volumes(file, engine.volume_path)
+    return data_folders.choose(file, folder, nodes, containers.data, engine.image_volumes)
 
 
 @dataclass(slots=True)
@@ -23,8 +47,10 @@ class ComposeProvisioner(ExternalProvisioner):
     file: compose.File = field(default_factory=dict)
     ports: clients.Ports = field(default_factory=dict)
     """The ports that the user's file publishes, with the names of their services."""
-    images: dict[str, str] = field(default_factory=dict)
-    """Node → its original image. Contains only nodes whose container was created again."""
+    originals: dict[str, compose.File] = field(default_factory=dict)
+    """Node → its service before the first change of its image or command."""
+    composing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Commands of Compose run one by one, because each of them writes the same file."""
 
     async def start_containers(self) -> dict[str, str]:
         """Starts the agent and the services. Returns service → container."""
@@ -37,7 +63,10 @@ class ComposeProvisioner(ExternalProvisioner):
             changes = ", ".join(f"{new} instead of {old}" for old, new in moves.items())
             self.say(f"subnets of the file are in use, so the run uses {changes}")
         file = compose.with_moved_subnets(file, moves)
-        await self._start_agent_and_copy(file, moves)
+        active = [name for name, it in file["services"].items() if is_active(it)]
+        await self._provide_images(file, active)
+        choice = await self._choose_data(file)
+        copies, data = await self._start_agent_and_copy(file, moves, keeps_data=bool(choice))
         self.ports = compose.published_ports(file)
         # Clients in the host's network would reach the program that has the port now.
         used = listening_ports() if self.has_client_network else ()
@@ -45,7 +74,8 @@ class ComposeProvisioner(ExternalProvisioner):
         labels = self.labels("service")
         self.file = compose.for_run(file, self.request.nodes, labels, free, self.publish, used)
         try:
-            await self._up()
+            done = await self._provide_data(choice, copies, data) if choice else ()
+            await self._up("-d", *(it for it in active if it not in done))
         except EnvironmentFailure as error:
             # Compose names a container that is not healthy only by its id.
             words = str(error)
@@ -58,30 +88,118 @@ class ComposeProvisioner(ExternalProvisioner):
                 raise NodeFailure(f"Compose did not start {node}")
         return services
 
-    async def _start_agent_and_copy(self, file: compose.File, moves: Mapping[str, str]) -> None:
-        """Starts the agent, and replaces the bind mounts in ``file`` by copies."""
+    async def _provide_images(self, file: compose.File, names: Sequence[str]) -> None:
+        has_image = self.engine.has_image
+        if error := await compose.provide_images(file, self.external.compose, names, has_image):
+            for name in names:
+                if not await self.calls(has_image, compose.image_of(file, name)):
+                    raise EnvironmentFailure(f"the Compose file does not start: {error}")
+            self.say(f"{compose.NOT_BUILT} ({error})")
+
+    async def _choose_data(self, file: compose.File) -> Choice | None:
+        """The nodes' data folders. None if no fault of the run needs them."""
+        request = self.request
+        if not request.disks and "membership" not in (request.capabilities or ()):
+            return None
+        choice = await self.calls(find_data, self.engine, file, self.external, request.nodes)
+        if request.disks and (reason := choice.refusal()):
+            raise EnvironmentFailure(f"Disk faults do not work here: {reason}.")
+        self.say(choice.describe())
+        return choice
+
+    async def _start_agent_and_copy(
+        self, file: compose.File, moves: Mapping[str, str], *, keeps_data: bool
+    ) -> tuple[str, str]:
+        """Starts the agent, and replaces the bind mounts in ``file`` by copies.
+
+        Returns the host's paths of the volumes for the copies and for the data, if they are needed.
+        """
         folder = (await self.calls(Path(self.external.compose).resolve)).parent
         await self.calls(bind_mounts.bind_external_volumes, file, self.engine.volume_path)
-        found = bind_mounts.sources(file, folder)
-        if not found:
-            await self.start_agent()
-            return
-        labels = self.labels("copies")
-        volume = await self.calls(self.engine.create_volume, self.name("copies"), labels)
+        found, has_disks = bind_mounts.sources(file, folder), self.request.disks
+        copies = await self._volume("copies") if found or keeps_data else ""
+        data = await self._volume("data", tmpfs=has_disks) if keeps_data else ""
         agent = await self.start_agent(
-            mounts=[(volume, bind_mounts.COPIES)],
+            disks=has_disks,
+            mounts=[(copies, bind_mounts.COPIES)] if copies else (),
             readable=[(str(it.path), it.seen_at) for it in found if it.exists],
+            # Only a bind mount can be shared, but only a volume makes the engine mount the tmpfs.
+            volumes=[(self.name("data"), "/tmpfs" if has_disks else DATA)] if data else (),
+            shared=[(data, DATA)] if has_disks else (),
         )
         done = await bind_mounts.copy(agent, found, moves)
-        bind_mounts.use_copies(file, folder, done, volume)
+        bind_mounts.use_copies(file, folder, done, copies)
         if done:
             self.say(bind_mounts.describe(done, folder))
+        return copies, data
 
-    async def _up(self, *services: str) -> None:
+    async def _volume(self, role: str, *, tmpfs: bool = False) -> str:
+        create = self.engine.create_volume
+        return await self.calls(create, self.name(role), self.labels(role), tmpfs=tmpfs)
+
+    async def _provide_data(self, choice: Choice, copies: str, data: str) -> list[str]:
+        """Fills the data folders, and lets the file mount them. Returns the services that ran."""
+        assert self.agent is not None
+        file, first = self.file, compose_data.preparers(self.file, choice)
+        initial = partial(compose_data.initial_place, copies)
+        await compose_data.create(self.agent, choice)
+        for name in (*first, *choice.folders):
+            if paths := {str(it.target): initial(it) for it in choice.filled_by(name)}:
+                image = compose.image_of(file, name)
+                await self.calls(self.engine.fill, image, paths, self.labels("fill"))
+        if first:
+            self.file = data_folders.redirected(file, choice, initial)
+            await self._run_to_end(first)
+        kind = DataProcesses
+        if self.request.disks:
+            await disks.mount(self.agent, {node: f"{DATA}/{node}" for node in choice.folders})
+            kind, self.make_cluster = DiskProcesses, DiskCluster
+        self.make_processes = partial(
+            kind, folders=choice.folders, renew=self._renew, set_command=self._set_command
+        )
+        for node, folders in choice.folders.items():
+            await compose_data.reset(self.agent, node, folders)
+        file = compose_data.without(file, first)
+        self.file = data_folders.redirected(file, choice, partial(compose_data.place, data))
+        return first
+
+    async def _run_to_end(self, names: Sequence[str]) -> None:
+        await self._up("-d", *names)
+        containers, loop = await self._services(), asyncio.get_running_loop()
+        until = loop.time() + compose.START_S
+        for name in names:
+            inspect = partial(self.calls, self.engine.inspect, containers[name])
+            while (status := await inspect()).state != "exited":
+                if loop.time() > until:
+                    raise EnvironmentFailure(
+                        f"Service {name} still runs after {compose.START_S:.0f} s. See "
+                        f"services/{name}.log."
+                    )
+                await asyncio.sleep(_POLL_S)
+            if status.exit_code:
+                raise EnvironmentFailure(
+                    f"Service {name} ended with exit code {status.exit_code}. See "
+                    f"services/{name}.log."
+                )
+
+    async def _up(self, *arguments: str) -> None:
         path = self.request.folder.parent / "compose.json"
-        path.write_text(json.dumps(self.file, indent=2) + "\n")
-        project = f"harness-{self.request.run_id}"
-        await compose.start(path, project, self.external.compose, self.say, *services)
+        project, words = f"harness-{self.request.run_id}", ("up", "--no-build", *arguments)
+        async with self.composing:
+            error = await compose.execute(self.file, path, project, self.external.compose, *words)
+        if error is not None:
+            raise EnvironmentFailure(f"the Compose file does not start: {error}")
+
+    async def _set_command(self, node: str, spec: ServerSpec) -> None:
+        services = self.file["services"]
+        image = services[node]["image"]
+        original = self.originals.setdefault(node, services[node]) | {"image": image}
+        of_image = await self.calls(self.engine.image_command, image)
+        services[node] = compose.with_command(original, spec, of_image)
+
+    async def _renew(self, node: str) -> str:
+        await self._up("--no-start", "--no-deps", "--force-recreate", node)
+        return (await self._services())[node]
 
     async def _services(self) -> dict[str, str]:
         found = await self.calls(self.engine.containers, f"{RUN}={self.request.run_id}")
@@ -107,10 +225,11 @@ class ComposeProvisioner(ExternalProvisioner):
     async def recreate(self, node: str, new: bool) -> tuple[str, str]:
         """Lets Compose replace a node's container by one with another image. The volumes stay."""
         services = self.file["services"]
-        image = self.external.upgrade if new else self.images.get(node, "")
-        self.images.setdefault(node, services[node].get("image", ""))
+        original = self.originals.setdefault(node, services[node])
+        image = self.external.upgrade if new else original["image"]
         services[node] = {**services[node], "image": image}
-        await self._up(node)
+        # Many containers ignore SIGTERM, so they are killed soon.
+        await self._up("-d", "--no-deps", "-t", "2", node)
         return (await self._services())[node], image
 
     async def explain(self, failure: NodeFailure) -> NodeFailure:
@@ -123,8 +242,14 @@ class ComposeProvisioner(ExternalProvisioner):
         return await ExternalProvisioner.explain(self, NodeFailure(first + newline + others))
 
     async def save(self) -> None:
-        """Saves the logs of all services."""
+        """Saves the logs of all services, and lists the files on the disks."""
+        if self.agent is not None and self.request.disks:
+            await disks.save_listing(self.agent, self.request.folder, "/")
         for service, container in (await self._services()).items():
+            if self.processes is not None and service in self.request.nodes:
+                self.processes.containers[service] = container
+                await self.processes.save_log(service)
+                continue
             path = self.request.folder / service / "log.txt"
             if service not in self.request.nodes:
                 path = self.request.folder.parent / "services" / f"{service}.log"

@@ -70,6 +70,10 @@ class ContainerSpec:
     """Does the container use the host's namespaces for the network, processes and cgroups?"""
     devices: tuple[str, ...] = ()
     """Devices that the container may create and use, as device cgroup rules (``c 10:229 rwm``)."""
+    volumes: tuple[tuple[str, str], ...] = ()
+    """(name of a volume, path in the container)."""
+    shared: tuple[tuple[str, str], ...] = ()
+    """Like ``mounts``, but the host also sees what the container mounts in them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +201,41 @@ class Engine:
         except NotFound:
             return False
         return True
+
+    def image_volumes(self, tag: str) -> list[str]:
+        """The paths that an image declares as volumes. Empty if the engine lacks the image."""
+        return [*(self._image_settings(tag).get("Volumes") or ())]
+
+    def image_command(self, tag: str) -> list[str]:
+        """An image's command, without its entry point."""
+        return [*(self._image_settings(tag).get("Cmd") or ())]
+
+    def _image_settings(self, tag: str) -> Mapping[str, Any]:
+        with suppress(NotFound), _errors_named(f"inspecting image {tag}"):
+            return self._api.inspect_image(tag).get("Config") or {}
+        return {}
+
+    def fill(self, image: str, folders: Mapping[str, str], labels: Mapping[str, str]) -> None:
+        """Copies files of an image into those folders of the engine's host that are empty.
+
+        ``folders`` maps paths in the image to these folders. The engine fills volumes when it
+        creates a container, so no program of the image runs.
+        """
+        from docker.types import DriverConfig, Mount
+
+        mounts = [
+            Mount(
+                path,
+                None,
+                labels=dict(labels),
+                driver_config=DriverConfig("local", {"type": "none", "o": "bind", "device": to}),
+            )
+            for path, to in folders.items()
+        ]
+        with _errors_named(f"copying {' '.join(folders)} from image {image}"):
+            host = self._api.create_host_config(mounts=mounts, network_mode="none")
+            made = self._api.create_container(image, ["-"], labels=dict(labels), host_config=host)
+        self.remove(made["Id"])
 
     def images(self, label: str) -> list[DockerObject]:
         """The images that carry ``label``.
@@ -346,10 +385,12 @@ class Engine:
             return ""
         return str(options.get("device") or found["Mountpoint"])
 
-    def create_volume(self, name: str, labels: Mapping[str, str]) -> str:
+    def create_volume(self, name: str, labels: Mapping[str, str], *, tmpfs: bool = False) -> str:
         """Creates an empty volume, and returns its path on the engine's host."""
+        options = {"type": "tmpfs", "device": "tmpfs"} if tmpfs else None
         with _errors_named(f"creating volume {name}"):
-            return str(self._api.create_volume(name, labels=dict(labels))["Mountpoint"])
+            made = self._api.create_volume(name, driver_opts=options, labels=dict(labels))
+        return str(made["Mountpoint"])
 
     # -- containers ------------------------------------------------------------------------------
 
@@ -425,6 +466,14 @@ class Engine:
         """Kills all processes of a container. Does nothing if the container has ended."""
         self._signal("killing a container", self._api.kill, container)
 
+    def set_restart_policy(self, container: str, policy: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Sets when the engine restarts a container. Returns the policy that it had."""
+        with _errors_named("changing a container's restart policy"):
+            old = self._api.inspect_container(container)["HostConfig"]["RestartPolicy"]
+            if (old["Name"] or "no") != (policy["Name"] or "no"):
+                self._api.update_container(container, restart_policy=dict(policy))
+        return dict(old)
+
     def wait(self, container: str) -> None:
         """Waits until the container has ended."""
         with _errors_named("waiting for a container's end"):
@@ -470,6 +519,8 @@ class Engine:
                 mounts=[
                     *(Mount(inside, outside, "bind") for outside, inside in spec.mounts),
                     *(Mount(to, it, "bind", read_only=True) for it, to in spec.readable),
+                    *(Mount(to, name) for name, to in spec.volumes),
+                    *(Mount(to, it, "bind", propagation="rshared") for it, to in spec.shared),
                 ],
                 cap_drop=["ALL"],
                 cap_add=list(spec.capabilities) or None,

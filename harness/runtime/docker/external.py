@@ -67,12 +67,12 @@ def find(engine: Engine, names: Sequence[str]) -> dict[str, str]:
     return found
 
 
-def log_of(engine: Engine, container: str) -> bytes:
-    """A container's output, or the reason why the engine does not have it."""
+def log_of(engine: Engine, container: str, known: bytes = b"") -> bytes:
+    """A container's output. If the engine does not have it, the ``known`` part or the reason."""
     try:
         return engine.log(container)
     except EngineFailure as error:
-        return f"There is no log: {error}\n".encode()
+        return known or f"There is no log: {error}\n".encode()
 
 
 @dataclass(slots=True)
@@ -102,6 +102,8 @@ class ExternalProcesses:
     locks: dict[str, asyncio.Lock] = field(default_factory=dict)
     starting: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Containers start one by one, because two that have no rules yet could cross a partition."""
+    logs: dict[str, dict[str, bytes]] = field(default_factory=dict)
+    """Node → the output of each container that it has had."""
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -192,7 +194,11 @@ class ExternalProcesses:
             await self.calls(self.engine.unpause, self.containers[node])
 
     async def state(self, node: str) -> ProcessState:
-        status = await self.inspect(node)
+        try:
+            status = await self.inspect(node)
+        except NotFound:
+            async with self.locks[node]:  # Its holder is replacing the container.
+                status = await self.inspect(node)
         state = _STATES.get(status.state, "gone")
         return ProcessState(state, status.pid or None, self.starts.get(node, 1))
 
@@ -205,9 +211,11 @@ class ExternalProcesses:
         return version
 
     async def save_log(self, node: str) -> None:
-        """Writes the container's output so far to the node's log."""
-        log = await self.calls(log_of, self.engine, self.containers[node])
-        (self.folder / node / "log.txt").write_bytes(log)
+        """Writes the output of the node's containers so far to its log."""
+        container, logs = self.containers[node], self.logs.setdefault(node, {})
+        known = logs.setdefault(container, b"")
+        logs[container] = await self.calls(log_of, self.engine, container, known)
+        (self.folder / node / "log.txt").write_bytes(b"".join(logs.values()))
 
 
 @dataclass(slots=True)
@@ -255,6 +263,9 @@ class ExternalProvisioner(Provisioner):
     processes: ExternalProcesses | None = None
     members: dict[str, ContainerStatus] = field(default_factory=dict)
     """Name → the status of each container in the nodes' networks."""
+    make_processes: Callable[..., ExternalProcesses] = ExternalProcesses
+    make_cluster: type[ExternalCluster] = ExternalCluster
+    """:meth:`start_containers` may replace these two by subclasses that allow more faults."""
 
     async def build(self) -> ExternalCluster:
         """Provides the cluster. If this fails, the caller still has to call :meth:`end`.
@@ -267,7 +278,7 @@ class ExternalProvisioner(Provisioner):
             (request.folder / node).mkdir(parents=True, exist_ok=True)
         containers = await self.start_containers()
         assert self.agent is not None
-        self.processes = processes = ExternalProcesses(
+        self.processes = processes = self.make_processes(
             engine, self.agent, containers, request.folder, (), self.recreate, self.calls
         )
         inspections = (self.calls(engine.inspect, containers[node]) for node in request.nodes)
@@ -284,7 +295,7 @@ class ExternalProvisioner(Provisioner):
         network = await prepare_network(
             self.agent, request, senders, self.say, observers, lease=not self.external.compose
         )
-        return ExternalCluster(
+        return self.make_cluster(
             request=request,
             network=network,
             processes=processes,

@@ -73,10 +73,13 @@ class Provisioner:
         disks: bool = False,
         mounts: Sequence[tuple[str, str]] = (),
         readable: Sequence[tuple[str, str]] = (),
+        volumes: Sequence[tuple[str, str]] = (),
+        shared: Sequence[tuple[str, str]] = (),
     ) -> Agent:
-        """Starts the agent in a container that has these mounts."""
+        """Starts the agent in a container that has these mounts (:class:`ContainerSpec`)."""
         spec = agent_container(self.name("agent"), self.image, self.labels("agent"), disks=disks)
         spec = replace(spec, mounts=tuple(mounts), readable=tuple(readable))
+        spec = replace(spec, volumes=tuple(volumes), shared=tuple(shared))
         container = await self.calls(self.engine.create, spec)
         self.agent = Agent(AttachedTransport(await self.attach(container)))
         await self.calls(self.engine.start, container)

@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing
+from functools import cache
 from itertools import chain
 
 from harness.core.cluster import Cluster, Provision
@@ -21,7 +22,7 @@ from harness.runtime.docker import compose, external, images, leftovers, program
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import NodeProvisioner, node_user
 from harness.runtime.docker.compose_nodes import choose
-from harness.runtime.docker.compose_project import ComposeProvisioner
+from harness.runtime.docker.compose_project import ComposeProvisioner, find_data
 from harness.runtime.docker.engine import Engine, EngineFailure, EngineInfo
 from harness.runtime.docker.owner import Owner, labels
 from harness.runtime.docker.provisioner import Provisioner, provisioned
@@ -55,6 +56,7 @@ class DockerRuntime:
         self._publish = publish
         self.why_nodes = ""
         self._abilities: Mapping[str, str | None] | None = None
+        self._lacks_data = cache(_lacks_data)
 
     def missing(self) -> str | None:
         try:
@@ -101,6 +103,11 @@ class DockerRuntime:
             if name not in found:
                 raise unknown("container", name, found)
         return wanted or tuple(found)
+
+    def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:
+        if not containers.compose:
+            return "running containers cannot get other disks. Start them with --compose"
+        return self._lacks_data(containers, wanted)
 
     @asynccontextmanager
     async def provision(self, request: Provision) -> AsyncIterator[Cluster]:
@@ -157,6 +164,21 @@ class DockerRuntime:
     def remove_old_images(self) -> Sequence[str]:
         with closing(Engine.connect()) as engine:
             return leftovers.remove_old_images(engine)
+
+
+def _lacks_data(containers: Containers, wanted: tuple[str, ...]) -> str | None:
+    file = compose.read(containers.compose)
+    nodes = compose.nodes(file, wanted)
+    with closing(Engine.connect()) as engine:
+        if not (lacking := find_data(engine, file, containers, nodes).lacking):
+            return None
+        # Only the current images show whether they declare volumes.
+        providing = compose.provide_images(file, containers.compose, lacking, engine.has_image)
+        with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
+            error = pool.submit(asyncio.run, providing).result()
+        if not all(engine.has_image(compose.image_of(file, it)) for it in lacking):
+            return f"the image of a node is missing ({error})"
+        return find_data(engine, file, containers, nodes).refusal()
 
 
 def _in_virtual_machine(info: EngineInfo) -> bool:
