@@ -91,7 +91,7 @@ def combined(
         for number, group in enumerate(groups)
         for step in _in_period(rng, group, first_ns + number * period_ns, period_ns)
     )
-    return tuple(_numbered(sorted(steps, key=lambda it: it.at_ns)))
+    return tuple(numbered(sorted(steps, key=lambda it: it.at_ns)))
 
 
 def _turns(
@@ -142,7 +142,8 @@ def _at(step: FaultStep, at_ns: int, duration_ns: int) -> FaultStep:
     return replace(step, at_ns=at_ns, duration_ns=duration_ns)
 
 
-def _numbered(steps: Sequence[FaultStep]) -> Iterator[FaultStep]:
+def numbered(steps: Sequence[FaultStep]) -> Iterator[FaultStep]:
+    """Numbers the faults of each nemesis from 1."""
     numbers: Counter[str] = Counter()
     for step in steps:
         prefix = step.id.rstrip("0123456789")

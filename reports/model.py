@@ -280,11 +280,23 @@ def _settings(record: RunRecord) -> tuple[tuple[tuple[str, str], ...], str]:
 
 def _left_out(record: RunRecord) -> list[str]:
     """A sentence about planned faults for which there was no time, if there are any."""
+    if record.plan and record.plan.spec.optional:
+        return _left_out_of_all(record.plan.spec.optional, record)
     planned = len(record.plan.schedule) if record.plan and record.plan.adapts else 0
     if planned <= len(record.faults):
         return []
     number = f"{planned - len(record.faults)} of {planned} planned faults"
     return [f"There was no time for {number}. Raise --time-limit."]
+
+
+def _left_out_of_all(optional: tuple[str, ...], record: RunRecord) -> list[str]:
+    """Sentences about the nemeses of ``all`` that have tested nothing."""
+    tried = {it.kind for it in record.faults if not it.is_too_late}
+    in_vain = sorted(tried - {it.kind for it in record.faults if it.took_effect.holds})
+    found = [f"These nemeses had no effect: {', '.join(in_vain)}."] if in_vain else []
+    if late := ", ".join(it for it in optional if it not in tried):
+        found.append(f"There was no time for {late}. Raise --time-limit, or name them.")
+    return found
 
 
 def _unclear_cause(commands: tuple[Command, ...]) -> list[str]:

@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.core.faults import FaultRecord, FaultStep
-from harness.core.operations import OR_PEER, Operation, is_answer
+from harness.core.observations import Observations, is_acknowledged
+from harness.core.operations import Operation
 from harness.core.plan import Plan, RunSpec
 from harness.core.reachability import spared_majority
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -81,9 +82,7 @@ def _acknowledged(
 ) -> Iterator[int]:
     """The times at which the nodes acknowledged writes that began after ``since_ns``."""
     for it in operations:
-        acknowledged = it.call.function.changes and is_answer(it.outcome, it.error)
-        there = (it.node or "").removesuffix(OR_PEER) in nodes
-        if acknowledged and there and it.start >= since_ns and it.end is not None:
+        if is_acknowledged(it, nodes, since_ns) and it.end is not None:
             yield it.end
 
 
@@ -94,8 +93,8 @@ class AdaptiveSchedule:
     Attributes:
         inject: injects a fault at its time, and returns when the fault is undone.
         pause: sleeps for some seconds. It returns True at once if the run was stopped.
-        patience_ns: the longest wait. It becomes 0 after a wait without success, because this
-            system may have no failover at all.
+        patience_ns: the longest wait. It becomes 0 if the system does not even recover when the
+            faults are undone.
         end_ns: the end of the load. A wait without success moves it back.
     """
 
@@ -103,6 +102,7 @@ class AdaptiveSchedule:
     nodes: Sequence[str]
     inject: Callable[[FaultStep, Hold | None], Coroutine[Any, Any, None]]
     pause: Callable[[float], Awaitable[bool]]
+    seen: Observations
     patience_ns: int = 0
     end_ns: int = 0
     _seen: bool = False
@@ -110,11 +110,12 @@ class AdaptiveSchedule:
     async def run(self, schedule: Iterable[FaultStep], spec: RunSpec) -> None:
         """Runs one period of faults after the other, each when the system has recovered.
 
-        Periods that would begin after the load are left out, unless a nemesis had no fault yet.
+        Periods that would begin after the load are left out, unless a nemesis that the user has
+        named had no fault yet.
         """
         self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
         self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
-        ended_ns, kinds, left_out = 0, set[str](), list[str]()
+        ended_ns, kinds, left_out = 0, {*spec.optional}, list[str]()
         for period in periods(schedule):
             new = {it.fault.kind for it in period} - kinds
             if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
@@ -127,7 +128,7 @@ class AdaptiveSchedule:
                 ended_ns, kinds = self.journal.now(), kinds | new
             else:
                 left_out += [it.id for it in period]
-        if left_out:
+        if left_out and not spec.optional:
             self.journal.note(f"No time was left for {' '.join(left_out)}. Raise --time-limit.")
         if ended_ns and ended_ns + TAIL_NS > load_ns:
             await self._until(ended_ns + TAIL_NS)
@@ -184,16 +185,23 @@ class AdaptiveSchedule:
         Returns the time of this write. None if there was no such write, or no reason to wait.
         """
         spared = spared_majority(fault, self.nodes)
-        if not spared or fault.began_ns is None or (planned_ns < SHORT_NS and self._seen):
+        if (
+            not (spared and self.seen.fails_over)
+            or fault.began_ns is None
+            or (planned_ns < SHORT_NS and self._seen)
+        ):
             return None
         at_ns = await self._write(spared, fault.began_ns, f"during {fault.id}")
         if at_ns is not None and at_ns - fault.began_ns > SHORT_NS and not self._seen:
             self.journal.note(f"The failover took {show_ms(at_ns - fault.began_ns)}.")
-        self._seen |= at_ns is not None
+        if at_ns is not None:
+            self._seen = True
+            if fault.resolved.get("leader") not in (None, *spared):
+                self.seen.failovers_s.append((at_ns - fault.began_ns) / SECOND)
         return at_ns
 
     async def _write(self, nodes: Collection[str], since_ns: int, when: str) -> int | None:
-        """Like :meth:`_first_write`, but a wait without success is the last one."""
+        """Like :meth:`_first_write`, but a wait without success is the last one of its kind."""
         began_ns = self.journal.now()
         at_ns = await self._first_write(nodes, since_ns)
         if at_ns is None and self.patience_ns and not await self.pause(0):
@@ -201,7 +209,9 @@ class AdaptiveSchedule:
                 f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self.patience_ns)} "
                 f"{when}. Further faults do not wait for a failover."
             )
-            self.patience_ns = 0
+            self.seen.fails_over = False
+            if len(nodes) == len(self.nodes):
+                self.patience_ns = 0
             self.end_ns += self.journal.now() - began_ns
         return at_ns
 

@@ -129,7 +129,7 @@ class Injector:
                         group.create_task(self._in_turn(step), name=step.id)
             else:
                 adaptive = AdaptiveSchedule(
-                    self.journal, self.cluster.nodes, self._in_turn, self._pause
+                    self.journal, self.cluster.nodes, self._in_turn, self._pause, self.seen
                 )
                 await adaptive.run(schedule, spec)
             if self._left_out:

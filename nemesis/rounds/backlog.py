@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from functools import partial
 from random import Random
 
+from harness.core.cluster import HoldsPackets
 from harness.core.protocols import FaultContext, HasCompaction, NodeStatus, Variant
 from harness.nemesis.faults import until
 from harness.nemesis.rounds.base import POLL_S, Steering, SteeringFault, compact, follows
@@ -35,6 +36,9 @@ class BacklogFault(SteeringFault):
             await self.hops(2)
         for deliver in answers:  # The leader commits only the first writes.
             deliver()
+        if context.seen.sets_pace and isinstance(network := context.cluster.network, HoldsPackets):
+            for link in sorted(self.held):
+                await network.let_go(link, rng.randint(1, 4))
         if node != leader.node and rng.random() < 0.6:
             await self.restart_now(context, node)
             await until(partial(follows, context, node, leader.node), HEARTBEAT_S, POLL_S)

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import count
+from math import inf
 from random import Random
 from typing import TypeVar, cast
 
-from harness.core.cluster import Link, LinkBehaviour, TakesHeldMessages
+from harness.core.cluster import Link, LinkBehaviour, PowerControl, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import BARE_MAJORITY, Effect, Proof
 from harness.core.protocols import (
@@ -29,6 +30,7 @@ from harness.core.protocols import (
     ReportsLogs,
     Resolved,
 )
+from harness.core.reference_counts import NO_WRITES
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
@@ -38,6 +40,7 @@ from harness.nemesis.faults import (
     Ms,
     having,
     let_go,
+    required,
     state_of,
     stop,
     until,
@@ -45,21 +48,28 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.links import COUNTERS, grown
 from harness.nemesis.planner import Draft, Family
+from harness.nemesis.rounds.pace import (
+    ASK_S,
+    LONGEST_S,
+    REAL_LATENCY_MS,
+    ask_s,
+    patience_s,
+    work_s,
+    writes_again,
+)
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
 from harness.nemesis.shapes import between
 
 STEERING = "steering"
 """The name of the reference count with which faults queue for the control of the links."""
-ASK_S = 0.05
-"""How long a round waits for the status of a node. A paused node uses up all this time."""
 POLL_S = 0.015
-ELECTION_S = 2.0
-"""How long a round waits for an election."""
 DISTURBED_S = 0.9
 MAJORITY_S = 7.0
 """How long a round waits for a healthy majority. The availability check allows less time."""
 LONG_S = 1.0
 """Shorter periods with a bare majority are not recorded."""
+READ_BACK = 4
+"""How many of the last changed keys clients read at every node after a round."""
 
 T = TypeVar("T")
 
@@ -88,20 +98,24 @@ async def await_system(
 
 async def statuses_of(context: FaultContext) -> Mapping[str, NodeStatus]:
     """The status of each node that answers at once."""
-    return await cast(HasLeader, context.target).statuses(context.cluster, ASK_S)
+    return await cast(HasLeader, context.target).statuses(context.cluster, ask_s(context))
 
 
 async def logs_of(context: FaultContext) -> Mapping[str, LogStatus]:
     """The end of the log of each node that answers at once. Empty if the target reports none."""
     target = context.target
-    return await target.logs(context.cluster, ASK_S) if isinstance(target, ReportsLogs) else {}
+    return (
+        await target.logs(context.cluster, ask_s(context))
+        if isinstance(target, ReportsLogs)
+        else {}
+    )
 
 
 async def transfer(context: FaultContext, to: str, timeout_s: float = ASK_S) -> bool:
     """Asks for a transfer of the leadership, if the target can. Returns whether it accepted."""
     if isinstance(context.target, HasTransfer):
         with suppress(*REFUSED):
-            await context.target.transfer(context.cluster, to, timeout_s)
+            await context.target.transfer(context.cluster, to, max(timeout_s, ask_s(context)))
             return True
     return False
 
@@ -117,13 +131,13 @@ async def compact(context: FaultContext, node: str) -> bool:
     if not isinstance(context.target, HasCompaction):
         return False
     with suppress(*REFUSED):
-        await context.target.compact(context.cluster, node, ASK_S)
+        await context.target.compact(context.cluster, node, ask_s(context))
     return True
 
 
 async def successor(context: FaultContext, of: NodeStatus) -> NodeStatus | None:
     """The leader, if it leads a later term than ``of``."""
-    leader = await context.leading(ASK_S)
+    leader = await context.leading(ask_s(context))
     return leader if leader and leader.term > of.term else None
 
 
@@ -150,12 +164,16 @@ class RoundsFault(CrashRiskFault):
         self.killed[node] = None
         self.counts["kills"] += 1
 
-    async def kill(self, context: FaultContext, node: str) -> bool:
+    async def kill(self, context: FaultContext, node: str, *, power: bool = False) -> bool:
         """Kills a server, unless it is paused or another fault needs it. Returns whether it did."""
         if await state_of(context, node) != "running" or node in context.held(DOWN):
             return False
         self.take_down(context, node)
-        await context.cluster.processes.kill(node)
+        processes = context.cluster.processes
+        if power:
+            await required(processes, PowerControl, "nodes cannot lose their power").power_off(node)
+        else:
+            await processes.kill(node)
         return True
 
     async def start(self, context: FaultContext, nodes: Iterable[str]) -> None:
@@ -200,6 +218,9 @@ class SteeringFault(RoundsFault):
         super().__post_init__()
         self.links = between(self.order, self.order)
         self.held: frozenset[Link] = frozenset()
+        self._work_s = 0.0
+        self._deadline = inf
+        """When the last round stops waiting for the system."""
         self._periods: list[tuple[int, int, list[str]]] = []
         """See :data:`BARE_MAJORITY`."""
 
@@ -220,7 +241,11 @@ class SteeringFault(RoundsFault):
         if leader is None:
             raise EnvironmentFailure("there was no leader")
         self.before = await context.cluster.network.shaped()
-        self._began = asyncio.get_running_loop().time()
+        loop, left_s = asyncio.get_running_loop(), context.left_s
+        self._began = loop.time()
+        if context.seen.sets_pace:
+            self.latency_ms, self._work_s = max(self.latency_ms, REAL_LATENCY_MS), work_s(context)
+            context = replace(context, left_s=lambda: min(left_s(), self._deadline - loop.time()))
         self.tasks.append(asyncio.create_task(self._rounds(context, leader)))
         effects = having(self.nodes, Effect.INTERRUPTED)
         return Resolved(self.what, {"nodes": self.nodes}, effects=effects)
@@ -229,7 +254,7 @@ class SteeringFault(RoundsFault):
         """The leader, if there is one and it is this fault's turn."""
         if not context.is_first(STEERING):
             return None
-        leader = await context.leading(ASK_S)
+        leader = await context.leading(ask_s(context))
         if leader is None:
             await asyncio.sleep(ASK_S)
         return leader
@@ -251,6 +276,8 @@ class SteeringFault(RoundsFault):
             self.counts["rounds"] += 1
             await self._release(context)
             await self.start(context, self.order)
+            if context.seen.sets_pace:
+                await self.written(context, self.order)
             leader = None
             await asyncio.sleep(rng.uniform(0, 0.06))
 
@@ -285,14 +312,45 @@ class SteeringFault(RoundsFault):
 
     async def hops(self, number: float) -> None:
         """Waits as long as this number of messages take, if each is the answer to the last one."""
-        await asyncio.sleep(number * (self.latency_ms + 1) / 1000)
+        await asyncio.sleep(number * (self.latency_ms + 1) / 1000 + number * self._work_s)
+
+    async def written(self, context: FaultContext, nodes: Collection[str]) -> bool:
+        """Waits until one of the nodes acknowledges a new write. Returns whether one did.
+
+        Then clients read the last writes at all nodes, which shows old and lost data.
+        """
+        done = await await_system(context, writes_again(context, nodes), patience_s(context), 0.005)
+        context.seen.read_back(self.order, READ_BACK)
+        return done
+
+    async def served(self, context: FaultContext, leader: str, hops: float) -> None:
+        """Waits until a new leader has served clients. That takes ``hops`` in the simulation."""
+        await (self.written(context, (leader,)) if context.seen.sets_pace else self.hops(hops))
+
+    @contextmanager
+    def only_reads(self, context: FaultContext) -> Iterator[None]:
+        """Keeps the clients from writing, except in the bursts that the round asks for."""
+        context.take(NO_WRITES, self.order)
+        try:
+            yield
+        finally:
+            context.release(NO_WRITES)
 
     async def elected(
         self, context: FaultContext, after: NodeStatus, poll_s: float = POLL_S
     ) -> NodeStatus | None:
         """Waits for a leader in a later term than ``after``. None if none is elected in time."""
         later = partial(successor, context, after)
-        return await await_system(context, later, min(ELECTION_S, context.left_s()), poll_s)
+        seen, since_ns = context.seen, context.seen.now()
+        seen.read_back(self.order, 1)  # These reads wait for the new leader's first moment.
+        new = await await_system(context, later, patience_s(context), poll_s)
+        waited_s = (seen.now() - since_ns) / SECOND
+        if new is not None:
+            seen.read_back((new.node,), 2)
+            seen.failovers_s.append(waited_s)
+        elif waited_s >= LONGEST_S:
+            seen.fails_over = False
+        return new
 
     async def require(
         self, context: FaultContext, away: Collection[str], done: Callable[[], Awaitable[object]]
@@ -301,7 +359,7 @@ class SteeringFault(RoundsFault):
 
         All links between these nodes must work. The check ``availability`` judges this time.
         """
-        loop, limit_s = asyncio.get_running_loop(), min(MAJORITY_S, context.left_s())
+        loop, limit_s = asyncio.get_running_loop(), patience_s(context, MAJORITY_S)
         since = loop.time()
         answer = await await_system(context, done, limit_s, 2 * POLL_S)
         if loop.time() >= since + LONG_S:
@@ -317,7 +375,7 @@ class SteeringFault(RoundsFault):
             return any(it.leader not in (None, it.node) for it in statuses.values())
 
         await self.hold(context, self.links)
-        await until(following, min(ELECTION_S, context.left_s()), 2 * POLL_S, none=True)
+        await until(following, patience_s(context), 2 * POLL_S, none=True)
 
     def followers(self, rng: Random, leader: str) -> list[str]:
         """All other nodes in a random order."""
@@ -326,6 +384,7 @@ class SteeringFault(RoundsFault):
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for the last round. Checks that packets were held."""
+        self._deadline = asyncio.get_running_loop().time() + min(LONGEST_S, 2 * patience_s(context))
         await self.finish()
         after = await context.cluster.network.shaped()
         held = sum(grown(self.before, after, link, "held") for link in self.links)
@@ -363,8 +422,7 @@ class Steering(Family):
     capability = "late"
     colour = "partition"
     least_nodes = 3
-    requires: tuple[type, str] = (HasLeader, "it cannot report its leader")
-    by_name_on_real_nodes = True
+    requires: tuple[type, str] = (HasLeader, "its client has no method leader()")
     weight = 4
     latency_ms = (2, 8)
 

@@ -13,12 +13,15 @@ from random import Random
 from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.nemesis.faults import until
 from harness.nemesis.rounds.base import (
-    ELECTION_S,
     POLL_S,
     Late,
     Steering,
     SteeringFault,
     follows,
+)
+from harness.nemesis.rounds.pace import (
+    ELECTION_S,
+    patience_s,
 )
 from harness.nemesis.shapes import between
 
@@ -53,7 +56,7 @@ class BounceFault(SteeringFault):
             await self.hold(context, ())
             await self.start(context, (node,))
             is_back = partial(follows, context, node, leader.node)
-            if not await until(is_back, min(ELECTION_S / 2, context.left_s()), POLL_S):
+            if not await until(is_back, patience_s(context, ELECTION_S / 2), POLL_S):
                 return
 
 

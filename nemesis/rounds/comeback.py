@@ -19,8 +19,6 @@ from harness.core.protocols import (
 )
 from harness.nemesis.faults import let_go, until
 from harness.nemesis.rounds.base import (
-    ASK_S,
-    ELECTION_S,
     Late,
     Steering,
     SteeringFault,
@@ -28,6 +26,11 @@ from harness.nemesis.rounds.base import (
     logs_of,
     successor,
     transfer,
+)
+from harness.nemesis.rounds.pace import (
+    ELECTION_S,
+    ask_s,
+    patience_s,
 )
 from harness.nemesis.selectors import DOWN, PAUSED, majority
 from harness.nemesis.shapes import across, around, between
@@ -60,7 +63,7 @@ class ComebackFault(SteeringFault):
 
     what = "leaders are cut off with many calls under way, and lead again"
     achieved = "leaders that returned: {returns}, after a successor with a shorter log: {shorter}"
-    keeps_messages = False
+    keeps_messages = knows_logs = False
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -85,7 +88,7 @@ class ComebackFault(SteeringFault):
             return
         if compacts and isinstance(context.target, HasCompaction):
             context.burst(new.node, rng.randint(6, 20))
-            await self.hops(rng.uniform(6, 9))
+            await self.served(context, new.node, rng.uniform(6, 9))
             await compact(context, new.node)
         twist = rng.choice(("", "", "restart", "retries", "retries")) if self.keeps_messages else ""
         if twist == "restart":  # Its counters begin again, below those in its late messages.
@@ -112,8 +115,19 @@ class ComebackFault(SteeringFault):
         await self.hops(rng.uniform(0.2, 1.5))
         self.counts["late"] += sum(deliver() for deliver in late)
         await self.hops(rng.uniform(3, 8))
-        if twist == "restart" and (again := await context.leading(ASK_S)) and again.node == old:
+        if (
+            twist == "restart"
+            and (again := await context.leading(ask_s(context)))
+            and again.node == old
+        ):
             await self._depose_asleep(context, rng, again, near, far)
+
+    def outcome(self) -> str:
+        return (
+            super().outcome()
+            if self.knows_logs
+            else f"leaders that returned: {self.counts['returns']}"
+        )
 
     async def _cut_off(
         self, context: FaultContext, rng: Random, old: str, near: Sequence[str], far: Sequence[str]
@@ -153,7 +167,7 @@ class ComebackFault(SteeringFault):
             await self.hold(context, around(old, self.order) | across(near, far))
             if new := await self.elected(context, leader):
                 context.burst(new.node, rng.randint(4, 12))
-                await self.hops(6)
+                await self.served(context, new.node, 6)
                 context.burst(old, rng.randint(4, 12))
                 await self.hops(1)
         finally:
@@ -163,6 +177,7 @@ class ComebackFault(SteeringFault):
 
     async def _is_shorter(self, context: FaultContext, node: str, than: str) -> bool:
         logs = await logs_of(context)
+        self.knows_logs |= bool(logs)
         return node in logs and than in logs and logs[node].last_index < logs[than].last_index
 
     async def _hand_back(
@@ -208,7 +223,7 @@ class ComebackFault(SteeringFault):
                 deliver()
             return await successor(context, new)
 
-        leader = await until(elected, min(limit_s, context.left_s()), POLL_S)
+        leader = await until(elected, patience_s(context, limit_s), POLL_S)
         if leader is None or leader.node != old:
             return False
         self.counts.update(returns=1, shorter=shorter)

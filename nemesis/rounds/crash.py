@@ -23,6 +23,9 @@ from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
 from harness.nemesis.faults import Ms, having, required, stop, until
 from harness.nemesis.planner import Draft, Family, log_uniform
 from harness.nemesis.rounds.base import RoundsFault, compact
+from harness.nemesis.rounds.pace import (
+    writes_again,
+)
 from harness.nemesis.selectors import DOWN
 
 CHANCE = 0.35
@@ -36,6 +39,9 @@ AGAIN = 0.3
 Mistakes of a recovery often show only after the next crash.
 """
 POLL_S = 0.005
+REAL_POLL_S = 0.03
+START_S = 2.0
+"""How long a real server is spared while it starts. Otherwise it would never serve again."""
 LONGEST_DOWN_MS = 400
 
 
@@ -94,13 +100,15 @@ class CrashFault(RoundsFault):
                 spared = [it for it, crashes in self.points.items() if crashes >= self.rounds]
                 point = await _stalls(context).stall(node, CHANCE, () if again else spared)
             if point is None:
-                await asyncio.sleep(POLL_S)
+                await asyncio.sleep(REAL_POLL_S if context.seen.sets_pace else POLL_S)
                 continue
             power = self.how == "power" or (self.how == "mixed" and rng.random() < 0.5)
             await shielded(self._crash(context, node, point, power=power))
             await asyncio.sleep(log_uniform(rng, 1, LONGEST_DOWN_MS) / 1000)
             await self.start(context, (node,))
             again = rng.random() < AGAIN
+            if context.seen.sets_pace and not again:
+                await until(writes_again(context, (node,)), START_S)
 
     async def _crash(self, context: FaultContext, node: str, point: str, *, power: bool) -> None:
         processes = context.cluster.processes
@@ -151,7 +159,6 @@ class Crash(Family):
     capability = colour = "disk"
     letter = "G"
     injection = CrashFault
-    by_name_on_real_nodes = True
     weight = 6
     variants: Mapping[str, Variant] = {
         "mixed": Variant("servers are killed or lose their power", every_second=True),

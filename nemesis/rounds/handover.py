@@ -18,7 +18,6 @@ from harness.core.protocols import (
     NodeStatus,
     ReportsLogs,
     Resolved,
-    Target,
     Variant,
 )
 from harness.nemesis.faults import having
@@ -85,7 +84,10 @@ class HandoverFault(SteeringFault):
         async def resumed() -> bool:
             return await ends() > before
 
-        self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)
+        if context.seen.sets_pace or not isinstance(context.target, ReportsLogs):
+            self.counts["resumed"] += await self.written(context, self.order)
+        else:
+            self.counts["resumed"] += await await_system(context, resumed, RESUME_S, 4 * POLL_S)
         if rng.random() < 0.5:
             self.take(context, self.held)
 
@@ -108,7 +110,3 @@ class Handover(Steering):
         "mute": Variant("the node begins its election, but the others do not hear it"),
         "away": Variant("the node is cut off"),
     }
-
-    def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        silent = None if isinstance(target, ReportsLogs) else "its nodes do not report their logs"
-        return super().unfit(target, simulated=simulated) or silent

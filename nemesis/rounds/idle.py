@@ -13,7 +13,6 @@ from random import Random
 from harness.core.errors import NodeFailure
 from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, NodeStatus, Variant
-from harness.core.reference_counts import NO_WRITES
 from harness.nemesis.rounds.base import Steering, SteeringFault
 from harness.nemesis.shapes import around, between
 
@@ -40,16 +39,13 @@ class IdleFault(SteeringFault):
         await self.hops(2)
         await self.hold(context, ())
         await asyncio.sleep(WRITING_S)
-        context.take(NO_WRITES, self.order)
         context.effects.begin(Effect.NO_WRITES)
-        try:
+        with self.only_reads(context):
             await self._disturb(context, rng, leader)
             await self.hold(context, ())
             await self.start(context, self.order)
             self.counts["recoveries"] += await self.require(context, (), lambda: _ready(context))
-        finally:
-            context.release(NO_WRITES)
-            context.effects.end(Effect.NO_WRITES)
+        context.effects.end(Effect.NO_WRITES)
 
     async def _disturb(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         node = self.followers(rng, leader.node)[0]

@@ -6,7 +6,7 @@ snapshot or election frees the follower. With a bare majority, none of that happ
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from random import Random
 
@@ -28,6 +28,10 @@ from harness.nemesis.rounds.base import (
     compact,
     logs_of,
     transfer,
+)
+from harness.nemesis.rounds.pace import (
+    patience_s,
+    writes_again,
 )
 from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import across, around, between
@@ -92,7 +96,7 @@ class LaggardFault(SteeringFault):
             else:
                 await self._lose_answers(context, rng, node, leader.node)
             await self.start(context, (node,))
-            await until(lambda: serving(context, (node,)), min(START_S, context.left_s()), POLL_S)
+            await until(lambda: serving(context, (node,)), patience_s(context, START_S), POLL_S)
         away = others[majority(len(self.order)) - 2 :]
         await self._depend_on(context, node, second if rng.random() < ALL_SHARE else away)
         self.take(context, self.aside)
@@ -135,6 +139,12 @@ class LaggardFault(SteeringFault):
     async def _depend_on(self, context: FaultContext, node: str, away: list[str]) -> None:
         """Cuts off the nodes in ``away`` until the follower has all entries that there are now."""
         await self.hold(context, across(away, self.order))
+        if not isinstance(context.target, ReportsLogs):
+            near = [it for it in self.order if it not in away]
+            self.counts["recoveries"] += await self.require(
+                context, away, _seen(context, node, near)
+            )
+            return
         logs = await logs_of(context)
         ends = [(it.last_term, it.last_index) for name, it in logs.items() if name not in away]
 
@@ -145,13 +155,29 @@ class LaggardFault(SteeringFault):
         self.counts["recoveries"] += await self.require(context, away, caught_up)
 
 
+def _seen(context: FaultContext, node: str, near: list[str]) -> Callable[[], Awaitable[bool]]:
+    """Returns a test of whether clients have seen that a follower has caught up.
+
+    It has if it answers with the highest position so far, or if a write needed it.
+    """
+    operations, known = context.seen.operations, len(context.seen.operations)
+    highest = max((it.position or 0 for it in operations[-100:]), default=0)
+    is_needed = len(near) == majority(len(context.cluster.nodes))
+    written = writes_again(context, near if is_needed else (node,))
+
+    async def test() -> bool:
+        own = (it.position or 0 for it in operations[known:] if it.node == node)
+        return 0 < highest <= max(own, default=0) or await written()
+
+    return test
+
+
 class Laggard(Steering):
     """Disturbs a follower while it catches up, and then makes the majority depend on it."""
 
     name = "laggard"
     letter = "LA"
     injection = LaggardFault
-    requires = (ReportsLogs, "its nodes do not report where their logs end")
     latency_ms = (2, 4)
     variants: Mapping[str, Variant] = {
         "follower": Variant("a follower loses answers or crashes while it catches up")

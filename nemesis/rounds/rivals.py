@@ -33,13 +33,16 @@ from harness.nemesis.membership import (
     why_unfit,
 )
 from harness.nemesis.rounds.base import (
-    ASK_S,
     POLL_S,
     STEERING,
     Steering,
     SteeringFault,
     compact,
     successor,
+)
+from harness.nemesis.rounds.pace import (
+    ask_s,
+    patience_s,
 )
 from harness.nemesis.selectors import majority
 
@@ -50,6 +53,10 @@ RIVAL_S = 0.5
 """How long a round waits for a leader on the old leader's side. There may never be one."""
 
 Change = Callable[[Cluster, str, float], Awaitable[None]]
+
+
+def _commit_s(context: FaultContext) -> float:
+    return patience_s(context) if context.seen.sets_pace else COMMIT_S
 
 
 class RivalsFault(SteeringFault):
@@ -107,7 +114,7 @@ class RivalsFault(SteeringFault):
             spare = [others.pop()]
             for change in (membership.remove_member, membership.add_learner)[: rng.randint(1, 2)]:
                 with suppress(*REFUSED):
-                    await change(context.cluster, spare[0], COMMIT_S)
+                    await change(context.cluster, spare[0], _commit_s(context))
         # A successor refuses changes unless it knows that the last one is committed.
         await asyncio.sleep(SETTLE_S)
         half = (len(others) + 1) // 2
@@ -137,13 +144,14 @@ class RivalsFault(SteeringFault):
         await self.separate(context, [new.node, *friends], [*rivals, *spare])
 
         async def rival() -> bool:
-            found = await context.leading(ASK_S)
+            found = await context.leading(ask_s(context))
             return found is not None and found.node in rivals
 
         await until(rival, min(rng.choice((0, RIVAL_S, RIVAL_S)), context.left_s()), POLL_S)
         for node in (new.node, old):
             context.burst(node, rng.randint(2, 6))
         await self.hops(4)
+        context.seen.read_back(self.order, 2)
 
     async def _miss_promotion(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         """Promotes a node while a voter is cut off. Then a bare majority with both has to elect."""
@@ -152,11 +160,11 @@ class RivalsFault(SteeringFault):
             self.followers(rng, leader.node),
         )
         try:
-            await membership.remove_member(context.cluster, new, COMMIT_S)
-            await membership.add_learner(context.cluster, new, COMMIT_S)
+            await membership.remove_member(context.cluster, new, _commit_s(context))
+            await membership.add_learner(context.cluster, new, _commit_s(context))
             await asyncio.sleep(SETTLE_S)
             await self.separate(context, [leader.node, new, *others])
-            await membership.promote(context.cluster, new, COMMIT_S)
+            await membership.promote(context.cluster, new, _commit_s(context))
         except REFUSED:
             return
         if not (await try_all_vote(context))[1]:

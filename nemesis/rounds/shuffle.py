@@ -12,10 +12,20 @@ from contextlib import suppress
 from dataclasses import dataclass
 from random import Random
 
-from harness.core.cluster import Link
-from harness.core.protocols import FaultContext, HasCompaction, HasTransfer, NodeStatus, Variant
+from harness.core.cluster import Link, TakesHeldMessages
+from harness.core.protocols import (
+    FaultContext,
+    HasCompaction,
+    HasTransfer,
+    NodeStatus,
+    Resolved,
+    Variant,
+)
 from harness.nemesis.faults import REFUSED
-from harness.nemesis.rounds.base import ASK_S, Late, Steering, SteeringFault
+from harness.nemesis.rounds.base import Late, Steering, SteeringFault
+from harness.nemesis.rounds.pace import (
+    ask_s,
+)
 from harness.nemesis.shapes import around, between
 
 SPEEDS = (0.0, 0.0, 0.1, 0.3)
@@ -46,6 +56,8 @@ class ShuffleFault(SteeringFault):
     A round has several phases, each with other slow links. Between the steps, clients make calls,
     the leadership is transferred, logs are compacted and servers restart. Each round chooses how
     often these things happen, because one of them can hide the effect of another.
+
+    On real nodes, TCP keeps the order on each link. So only different links overtake each other.
     """
 
     what = "messages arrive in a random order, twice or never, during transfers and restarts"
@@ -62,13 +74,19 @@ class ShuffleFault(SteeringFault):
         self.past: list[tuple[float, Link, Late]] = []
         """The messages that have left their links, each with the time of that."""
 
+    async def begin(self, context: FaultContext) -> Resolved:
+        if not isinstance(context.cluster.network, TakesHeldMessages):
+            self.what = "links stall at random, during transfers and restarts"
+            self.achieved = "transfers: {transfers}, restarts: {kills}"
+        return await super().begin(context)
+
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         lost, copied = rng.choice((0, 0, 0.05, 0.2)), rng.choice((0, 0.2, 0.6))
         rates = _Rates(lost, copied, *(rng.choice((0, it)) for it in (0.6, 0.15, 0.15, 0.04)))
         victim, self.copies = rng.choice(self.order), []
         await self.hold(context, self.links)
         for _ in range(rng.randint(3, 6)):
-            leader = await context.leading(ASK_S) or leader
+            leader = await context.leading(ask_s(context)) or leader
             focus = rng.choice((leader.node, *self.followers(rng, leader.node)[:2]))
             speeds = self._slow_links(rng, focus)
             if rng.random() < rates.replays:
@@ -77,6 +95,12 @@ class ShuffleFault(SteeringFault):
             for _ in range(rng.randint(5, 25)):
                 await asyncio.sleep(step_ms / 1000)
                 self._deliver(context, rng, speeds, rates)
+                if not isinstance(context.cluster.network, TakesHeldMessages):
+                    await self.hold(
+                        context, [it for it in sorted(speeds) if rng.random() >= speeds[it]]
+                    )
+                if context.seen.sets_pace and self.over:
+                    break
                 heir = rng.choice((focus, rng.choice(self.order)))
                 await self._act(context, rng, rates, heir, victim)
             if self.over:
@@ -131,10 +155,10 @@ class ShuffleFault(SteeringFault):
         kills = rates.kills
         with suppress(*REFUSED):
             if isinstance(target, HasTransfer) and rng.random() < rates.transfers:
-                await target.transfer(context.cluster, heir, ASK_S)
+                await target.transfer(context.cluster, heir, ask_s(context))
                 self.counts["transfers"] += 1
             if isinstance(target, HasCompaction) and rng.random() < rates.compactions:
-                await target.compact(context.cluster, victim, ASK_S)
+                await target.compact(context.cluster, victim, ask_s(context))
                 # If the snapshot has removed too much, only a restart before the next one shows it.
                 kills = 0.7 * bool(kills)
         if self.down and rng.random() < 0.3:

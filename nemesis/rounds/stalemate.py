@@ -11,11 +11,15 @@ from random import Random
 
 from harness.core.protocols import FaultContext, NodeStatus, Variant
 from harness.nemesis.rounds.base import (
-    ELECTION_S,
     Steering,
     SteeringFault,
     await_system,
     statuses_of,
+)
+from harness.nemesis.rounds.pace import (
+    ELECTION_S,
+    patience_s,
+    writes_again,
 )
 from harness.nemesis.selectors import majority
 
@@ -43,20 +47,25 @@ class StalemateFault(SteeringFault):
             statuses = await _statuses(context, nodes[:quorum])
             return any(it.role == "leader" and it.term > leader.term for it in statuses)
 
-        self.counts["elections"] += await self.require(context, nodes[quorum:], has_leader)
+        done = writes_again(context, nodes[:quorum]) if context.seen.sets_pace else has_leader
+        self.counts["elections"] += await self.require(context, nodes[quorum:], done)
         await self.hops(rng.uniform(0, 6))
 
     async def _spoil_election(
         self, context: FaultContext, rng: Random, group: Sequence[str]
     ) -> None:
-        """Connects a group until one of its nodes begins a new term."""
+        """Connects a group until one of its nodes begins a new term.
+
+        Without terms, an election shows only when it is won. Then the winner's first messages wait.
+        """
         term = max((it.term for it in await _statuses(context, group)), default=0)
 
         async def has_begun() -> bool:
-            return any(it.term > term for it in await _statuses(context, group))
+            now = await _statuses(context, group)
+            return any(it.term > term or (not it.term and it.role == "leader") for it in now)
 
         await self.separate(context, group)
-        limit_s = min(ELECTION_S / 2, context.left_s())
+        limit_s = patience_s(context, ELECTION_S / 2)
         self.counts["spoiled"] += await await_system(
             context, has_begun, limit_s, self.latency_ms / 2000
         )

@@ -19,10 +19,12 @@ from harness.nemesis.faults import Ms, required
 from harness.nemesis.kill import KillFault
 from harness.nemesis.links import COUNTERS
 from harness.nemesis.rounds.base import (
-    ASK_S,
     Steering,
     SteeringFault,
     await_system,
+)
+from harness.nemesis.rounds.pace import (
+    ASK_S,
 )
 from harness.nemesis.selectors import Who
 from harness.nemesis.shapes import around, between

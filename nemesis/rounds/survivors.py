@@ -18,6 +18,7 @@ from harness.nemesis.rounds.base import (
     SteeringFault,
     logs_of,
 )
+from harness.nemesis.rounds.witness import WitnessFault
 from harness.nemesis.selectors import majority
 from harness.nemesis.shapes import between
 
@@ -47,6 +48,7 @@ class SurvivorsFault(SteeringFault):
 
     After each leader, a bare majority without this leader stays connected and elects the next one.
     With ``how="kill"``, the leader is also killed, and restarts when it is chosen again.
+    If the nodes do not report their logs, the fault guesses them from whom each leader reached.
     """
 
     how: Literal["cut", "kill"]
@@ -58,12 +60,15 @@ class SurvivorsFault(SteeringFault):
         quorum = majority(len(self.order))
         group = [leader.node, *self.followers(rng, leader.node)]
         logs: dict[str, LogStatus] = {}
+        self.guessed = dict.fromkeys(self.order, LogStatus(leader.term, leader.term, 0))
         for number in range(rng.randint(3, 5)):
-            await self._lead(context, rng, leader.node, group, first=number == 0)
+            await self._lead(context, rng, leader, group, first=number == 0)
             if self.over and number and context.held(STEERING):
                 return  # Another fault waits for its turn.
             logs = {it: logs[it] for it in self.down if it in logs}
-            logs |= await logs_of(context)
+            logs |= (
+                await logs_of(context) if isinstance(context.target, ReportsLogs) else self.guessed
+            )
             able = [node for node in self.followers(rng, leader.node) if node in logs]
             if len(able) < quorum:
                 return
@@ -97,15 +102,25 @@ class SurvivorsFault(SteeringFault):
             await self.hops(rng.uniform(0.3, 1.2))
 
     async def _lead(
-        self, context: FaultContext, rng: Random, leader: str, group: Sequence[str], *, first: bool
+        self,
+        context: FaultContext,
+        rng: Random,
+        status: NodeStatus,
+        group: Sequence[str],
+        *,
+        first: bool,
     ) -> None:
         """Lets a leader reach some of its group for a short time. Then all links hold."""
+        leader = status.node
         others = [node for node in group if node != leader]
         most = majority(len(self.order)) - 1
         reach = rng.randint(0, most - 1) if first or rng.random() < 0.5 else most
         reached = (leader, *rng.sample(others, min(reach, len(others))))
         await self.hold(context, self.links - between(reached, reached))
-        context.burst(leader, rng.randint(6, 20) if first else rng.choice((0, 0, 2, 8)))
+        calls = rng.randint(6, 20) if first else rng.choice((0, 0, 2, 8))
+        context.burst(leader, calls)
+        log = LogStatus(status.term, status.term, self.guessed[leader].last_index + 1 + calls)
+        self.guessed |= dict.fromkeys(reached, log)
         await self.hops(rng.uniform(1, 7))
         await self.hold(context, self.links)
 
@@ -116,9 +131,13 @@ class Survivors(Steering):
     name = "survivors"
     letter = "E"
     injection = SurvivorsFault
-    requires = (ReportsLogs, "its nodes do not report where their logs end")
+    others = dict.fromkeys(("witness", "witness-power"), WitnessFault)
     latency_ms = (7, 12)
     variants: Mapping[str, Variant] = {
         "cut": Variant("all nodes except a chosen majority are cut off"),
         "kill": Variant("as with cut, and each leader is killed"),
+        "witness": Variant("only one node of the next majority has the last writes", by_name=True),
+        "witness-power": Variant(
+            "as with witness, and that node loses its power", "power", by_name=True
+        ),
     }

@@ -62,11 +62,19 @@ class UnawareFault(SteeringFault):
         (heir, *voters), near = followers[:quorum], followers[quorum:]
         far, minority = (heir, *voters), (old, *near)
         unheard = between((*voters, *near) if fresh else (), (old,))
-        if isinstance(context.target, HasTransfer):
+        if isinstance(context.target, HasTransfer) and context.seen.sets_pace:
+            # A real request is too slow to hold the heir's packets afterwards. So the leader must
+            # know before that the heir has all entries.
+            with self.only_reads(context):
+                await self.hops(6)
+                await self.hold(context, between((heir,), self.order))
+                await transfer(context, heir)
+        elif isinstance(context.target, HasTransfer):
             await self.hold(context, unheard | between((heir,), followers))
             await self.hops(2.5 * bool(fresh))
             await transfer(context, heir)
         await self.hold(context, unheard | between(far, minority) | between((heir,), voters))
+        context.seen.read_back((old,), 1)
         if rng.random() < 0.8:
             context.burst(rng.choice(minority), rng.randint(2, 6))
         await self.hops(rng.uniform(2.5, 4))
@@ -76,7 +84,7 @@ class UnawareFault(SteeringFault):
         if new is None or new.node not in far:
             return
         context.burst(new.node, rng.randint(4, 12))
-        await self.hops(rng.uniform(5, 8))
+        await self.served(context, new.node, rng.uniform(5, 8))
         self.counts["unaware"] += await follows(context, old, old)
         for node in minority:
             context.burst(node, rng.randint(3, 8))

@@ -29,6 +29,9 @@ A few faults without effect are normal. For example, a fault that targets the le
 while there is no leader.
 """
 
+MAX_OPTIONAL_SHARE = 0.25
+"""The same for faults that ``all`` has chosen without knowing the system. Reports name them."""
+
 MIN_OK_SHARE = 0.02
 """If a smaller share of the operations succeeds during faults, the run is inconclusive."""
 
@@ -95,11 +98,13 @@ def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
 
 def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     spec = record.plan.spec if record.plan else RunSpec()
-    asked = record.plan.spec.nemeses if record.plan else ()
+    asked = [it for it in spec.nemeses if it not in spec.optional] if record.plan else []
     # The end of the load often stops a fault. That counts only if its nemesis had no other.
-    in_time = {fault.kind for fault in record.faults if not fault.is_too_late}
+    in_time = {fault.kind for fault in record.faults if not fault.is_too_late} | {*spec.optional}
     faults = [it for it in record.faults if not (it.is_too_late and it.kind in in_time)]
     seen = {fault.kind for fault in faults}
+    if spec.optional and not faults:
+        yield "no fault was injected, because the load was too short"
     for name in asked:
         if name.partition(":")[0] not in seen:
             yield f"no {name} fault was injected, because the load was too short"
@@ -108,9 +113,9 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         for fault in faults
     }
     failed = [fault for fault in faults if doubts[fault.id]]
-    harmless = len(failed) <= MAX_INEFFECTIVE_SHARE * len(faults) and all(
-        it.undone for it in failed
-    )
+    is_optional = all(it.kind in spec.optional for it in failed)
+    share = MAX_OPTIONAL_SHARE if is_optional else MAX_INEFFECTIVE_SHARE
+    harmless = len(failed) <= share * len(faults) and all(it.undone for it in failed)
     for fault in faults:
         yield from () if harmless else doubts[fault.id]
         ok = figures.get(f"{fault.id}.ok", 0)

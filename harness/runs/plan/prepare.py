@@ -18,9 +18,10 @@ from harness.engine.failovers import as_it_happened
 from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
+from harness.runs.plan.all_faults import left_out_notes, why_left_out
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import program_versions
-from harness.runs.plan.schedule import can_plan, make_nemeses, make_schedule
+from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
@@ -94,7 +95,8 @@ def _run(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun
 def _plan(
     system: System, spec: RunSpec, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> Plan:
-    schedule = make_schedule(spec, nemeses)
+    schedule = make_schedule(spec, nemeses, system.refusal)
+    is_all = "all" in system.spec.asked_nemeses
     system.require_functions(workload)
     checkers = system.checks(workload)
     return Plan(
@@ -103,7 +105,7 @@ def _plan(
         nodes=spec.node_names,
         schedule=schedule,
         versions=versions() | program_versions(system.runtime, system.target),
-        notes=tuple(system.notes(spec.names)),
+        notes=(*system.notes(spec.names), *(left_out_notes(spec, system) if is_all else ())),
         checkers=checkers,
         promise=system.promise,
         adapts=spec.intensity != "brutal" and not system.simulated,
@@ -111,24 +113,16 @@ def _plan(
 
 
 def with_nemeses(spec: RunSpec, system: System) -> RunSpec:
-    """Adds the nemesis of ``--upgrade``, and replaces ``all`` by the nemeses that work here.
-
-    ``all`` leaves out those that are used only if the user names them.
-    """
-
-    def is_in_all(name: str) -> bool:
-        nemesis = plugins.nemesis(name)
-        by_name = all(it.by_name for it in nemesis.variants.values()) or (
-            getattr(nemesis, "by_name_on_real_nodes", False) and not system.simulated
-        )
-        return not (by_name or system.refusal(name)) and can_plan(spec, (name,))
-
+    """Adds the nemesis of ``--upgrade``, and replaces ``all`` by the nemeses that work here."""
     named = tuple(it for it in spec.nemeses if it != "all")
     chosen = {name: plugins.nemesis(name) for name, _ in map(variant_of, named)}
     upgrades = any(isinstance(it, Upgrade) for it in chosen.values())
     more = [Upgrade.name] if spec.upgrade and not upgrades else []
     if "all" in spec.nemeses:
-        more += filter(is_in_all, plugins.found("nemeses"))
+        others = (it for it in plugins.found("nemeses") if it not in (*chosen, *more))
+        added = tuple(it for it in others if not why_left_out(it, spec, system))
+        more += added
+        spec = replace(spec, from_all=() if system.simulated else added)
     return replace(spec, nemeses=(*named, *(it for it in dict.fromkeys(more) if it not in chosen)))
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from harness.core.errors import UsageError, unknown
 from harness.core.faults import FaultStep
@@ -13,6 +14,7 @@ from harness.core.rng import derive
 from harness.core.units import SECOND
 from harness.nemesis.combined import combined
 from harness.nemesis.planner import Family, thinned
+from harness.nemesis.ranked import DRAWN_FOR_NS, ranked
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import before, branched
 from harness.runs.plan.plugins import variant_of
@@ -36,29 +38,46 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
     return made
 
 
-def make_schedule(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> tuple[FaultStep, ...]:
+def make_schedule(
+    spec: RunSpec,
+    nemeses: Mapping[str, Nemesis],
+    refusal: Callable[[str], str | None] = lambda _: None,
+) -> tuple[FaultStep, ...]:
     """Plans the faults of all nemeses, in order of time.
 
     Each nemesis has its own random stream, so its random choices do not depend on the others.
+    ``refusal`` says why a variant that ``all`` prefers does not work here.
 
     Raises:
         UsageError: a nemesis needs more nodes, or a branch is wrong.
     """
     if spec.branches:
-        return branched(make_schedule(before(spec, 0), nemeses), spec, nemeses)
+        return branched(make_schedule(before(spec, 0), nemeses, refusal), spec, nemeses)
     load_ns = round(spec.time_limit_s * SECOND)
     variants = dict(map(variant_of, spec.nemeses))
     streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
 
-    def plan(name: str, variant: str | None) -> tuple[FaultStep, ...]:
+    def plan(name: str, variant: str | None, load_ns: int = load_ns) -> tuple[FaultStep, ...]:
         return nemeses[name].plan(streams[name], spec.node_names, load_ns, variant, spec.intensity)
+
+    def is_possible(name: str, variant: str) -> bool:
+        nemesis, fault = nemeses[name], f"{name}:{variant}"
+        if not isinstance(nemesis, Family) or variant not in nemesis.variants:
+            return False
+        usual = nemesis.possible(len(spec.node_names))
+        return (variant in usual or nemesis.variants[variant].by_name) and not refusal(fault)
 
     # A plug-in that chooses the times of its faults itself keeps them.
     shared = {name: it for name, it in variants.items() if type(nemeses[name]).plan is Family.plan}
     rng = derive(spec.seed, "schedule")
-    if len(shared) < 2 or spec.intensity == "brutal":
+    steps: tuple[FaultStep, ...] = ()
+    if len(shared) < 2 or (spec.intensity == "brutal" and not spec.optional):
         shared = {}
-    steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses) if shared else ()
+    elif spec.optional:
+        short = partial(plan, load_ns=DRAWN_FOR_NS)
+        steps = ranked(rng, shared, spec, short, is_possible)
+    else:
+        steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses)
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
     return thinned(rng, (*steps, *own), spec.intensity) if own else steps
 

@@ -1,0 +1,39 @@
+"""Which nemeses ``--nemesis all`` stands for, and why it leaves out the others."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+
+from harness.core.plan import RunSpec
+from harness.runs.plan import plugins
+from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.schedule import can_plan
+from harness.runs.plan.system import System
+
+
+def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
+    """Why ``all`` leaves out a nemesis, and how to get it. None if it does not."""
+    nemesis = plugins.nemesis(name)
+    if (least := getattr(nemesis, "least_nodes", 1)) > len(spec.node_names):
+        return f"use at least {least} nodes"
+    if refusal := system.refusal(name):
+        return refusal.removeprefix(f"target {system.target.name}: ")
+    if all(it.by_name for it in nemesis.variants.values()) or (
+        getattr(nemesis, "by_name_on_real_nodes", False) and not system.simulated
+    ):
+        return "used only if --nemesis names it"
+    if not can_plan(replace(spec, from_all=()), (name,)):
+        return "use more nodes, or raise --time-limit"
+    return None
+
+
+def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
+    """A line for each reason why ``all`` has left out nemeses."""
+    used, names = dict(map(variant_of, spec.nemeses)), defaultdict[str, list[str]](list)
+    for name in plugins.found("nemeses"):
+        if name not in used and (why := why_left_out(name, spec, system)):
+            names[why].append(name)
+    for why, some in names.items():
+        yield f"all leaves out {', '.join(some)}: {why}"

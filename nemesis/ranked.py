@@ -1,0 +1,133 @@
+"""The schedule of ``--nemesis all`` on real nodes.
+
+There are more nemeses than a run has time for. If they shared periods, there would rarely be a
+leader, and the faults would spoil each other. So they follow each other, the strongest first, until
+the time is over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import chain, count, cycle
+from random import Random
+
+from harness.core.faults import FaultStep
+from harness.core.plan import RunSpec
+from harness.core.units import SECOND
+from harness.nemesis.combined import Planner, numbered
+
+RANKING = (
+    ("partition:leader-minority", "partition:leader"),
+    ("power:all", "kill:all"),
+    ("clock",),
+    ("kill:leader",),
+    ("survivors:witness-power", "survivors:witness"),
+    ("unaware",),
+    ("crash",),
+    ("unsynced",),
+    ("answers",),
+    ("pause:leader",),
+    ("deposed",),
+    ("membership",),
+    ("disk:lost-sync",),
+    ("backlog",),
+    ("unreplicated",),
+    ("survivors:witness",),
+    ("laggard",),
+    ("disk:flip",),
+    ("rivals",),
+    ("shuffle",),
+)
+"""The first faults. Each period has the first fault of its line that is possible."""
+
+MILD = frozenset(("slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"))
+"""Nemeses that a system rarely notices alone, mostly because TCP hides them. They share periods."""
+TOGETHER = 3
+
+PAIRS = (
+    ("partition:leader", "clock"),
+    ("partition:one", "snapshot:all"),
+    ("pause:leader", "clock"),
+    ("kill:leader", "answers"),
+    ("partition:one", "power:leader"),
+    ("partition:one", "kill:leader"),
+)
+"""Faults that strengthen each other. The second one takes place during the first one."""
+
+DRAWN_FOR_NS = 45 * SECOND
+"""Nemeses draw their faults as for a load of this length, so that no fault is long."""
+FIRST_NS = 2 * SECOND
+FAULT_NS = 2 * SECOND
+"""The longest planned fault. The engine adds the time for a failover or for the last round."""
+GAP_NS = {"calm": 4 * SECOND, "normal": SECOND // 2, "brutal": 0}
+"""The time between two periods, by intensity."""
+
+
+def ranked(
+    rng: Random,
+    variants: Mapping[str, str | None],
+    spec: RunSpec,
+    plan: Planner,
+    is_possible: Callable[[str, str], bool],
+) -> tuple[FaultStep, ...]:
+    """Fills the load with faults. Nemeses that are not optional come first, even without time.
+
+    ``variants`` has the name of each nemesis, and the variant that the user asked for.
+    """
+
+    def allows(fault: str) -> bool:
+        name, _, variant = fault.partition(":")
+        if name not in variants or not variant:
+            return name in variants
+        return variants[name] in (None, variant) and is_possible(name, variant)
+
+    def stream(name: str) -> Iterator[FaultStep]:
+        return chain.from_iterable(plan(name, variants[name]) for _ in count())
+
+    def draw(fault: str) -> FaultStep:
+        name, _, variant = fault.partition(":")
+        return plan(name, variant)[0] if variant else next(streams[name])
+
+    streams = {name: stream(name) for name in variants}
+    named = [it for it in variants if it not in spec.optional]
+    load_ns = round(spec.time_limit_s * SECOND)
+    at_ns, steps = min(FIRST_NS, load_ns // 4), list[FaultStep]()
+    for number, period in enumerate(_periods(rng, named, sorted(variants), allows)):
+        if number >= max(1, len(named)) and at_ns + FAULT_NS + SECOND > load_ns:
+            break
+        first, *others = map(draw, period)
+        duration_ns = min(FAULT_NS, first.duration_ns)
+        steps.append(replace(first, at_ns=at_ns, duration_ns=duration_ns))
+        inner_ns = at_ns + duration_ns // 10
+        steps += [replace(it, at_ns=inner_ns, duration_ns=duration_ns * 8 // 10) for it in others]
+        at_ns += duration_ns + GAP_NS[spec.intensity]
+    return tuple(numbered(steps))
+
+
+def _periods(
+    rng: Random, named: Sequence[str], names: Sequence[str], allows: Callable[[str], bool]
+) -> Iterator[Sequence[str]]:
+    """Yields the faults of each period, without end.
+
+    After the ranking, the other nemeses have their turn. Then the ranking alternates with pairs
+    and with all nemeses, whose variants now take turns.
+    """
+    lines = ([*filter(allows, line)][:1] for line in RANKING)
+    strong = [*([it] for it in named), *filter(None, lines)]
+    yield from strong
+    had_turn = {it.partition(":")[0] for (it,) in strong}
+    yield from _shuffled(rng, [it for it in names if it not in had_turn])
+    again = cycle(strong or [names[:1]])
+    while True:
+        others = [*_shuffled(rng, names), *(it for it in PAIRS if all(map(allows, it)))]
+        for period in rng.sample(others, len(others)):
+            yield from (period, next(again))
+
+
+def _shuffled(rng: Random, names: Sequence[str]) -> list[Sequence[str]]:
+    """Periods with one fault of each nemesis, in a random order. The mild ones come last."""
+    order = rng.sample(names, len(names))
+    mild = [it for it in order if it in MILD]
+    shared = (mild[at : at + TOGETHER] for at in range(0, len(mild), TOGETHER))
+    return [*([it] for it in order if it not in MILD), *shared]
