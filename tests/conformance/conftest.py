@@ -79,7 +79,12 @@ REAL = [
     *_variants("ssh", "harness.runtime.ssh", "SshRuntime", RunSpec(hosts=NODES, server="python3")),
     *_variants("kubernetes", "harness.runtime.kubernetes", "KubernetesRuntime", PODS),
 ]
-NEVER = {("ssh", "disk"), ("kubernetes", "disk"), ("kubernetes", "resources")}
+NEVER = {
+    ("ssh", "disk"),
+    ("kubernetes", "disk"),
+    ("kubernetes", "resources"),
+    ("kubernetes", "answers"),
+}
 """The capabilities that a runtime lacks on every machine."""
 SIMULATED = [
     pytest.param(Variant("sim", "harness.runtime.sim", "SimRuntime", "simulated"), id="sim")
@@ -218,7 +223,7 @@ def running(
     folder = tmp_path_factory.mktemp(f"{variant.name}-{variant.firewall}")
     loop_factory = runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None
     target = None if loop_factory is None else cast(Target, SimEcho())
-    lacks = {it: runtime.lacks(it) for it in ("disk", "resources")}
+    lacks = {it: runtime.lacks(it) for it in ("disk", "answers", "resources")}
     provision = Provision(
         secrets.token_hex(4), NODES, folder, variant.firewall, target, disks=lacks["disk"] is None
     )

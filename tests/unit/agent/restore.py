@@ -6,7 +6,7 @@ Tables = dict[str, dict[str, list[str]]]
 
 
 def empty_tables() -> Tables:
-    return {"filter": {"INPUT": []}, "mangle": {"INPUT": []}}
+    return {"filter": {"INPUT": []}, "mangle": {"INPUT": [], "OUTPUT": []}}
 
 
 def restore(tables: Tables, text: str) -> None:

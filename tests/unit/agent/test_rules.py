@@ -67,7 +67,8 @@ def test_nft_text() -> None:
         "table ip quorum_cut {\n  counter c0 { }\n  counter c1 { }\n"
         "  chain input { type filter hook input priority -10; }\n}\n"
     )
-    assert Nft().replace(SHAPE, []) == "flush chain ip quorum_shape input\n"
+    flushed = [f"flush chain ip quorum_shape {it}" for it in ("input", "output")]
+    assert Nft().replace(SHAPE, []).splitlines() == flushed
     assert Nft().replace(CUT, as_rules({0: "drop", 1: "reject"})).splitlines() == [
         "flush chain ip quorum_cut input",
         "add rule ip quorum_cut input ip saddr { 10.0.0.1 } counter name c0 drop",
