@@ -168,8 +168,8 @@ class ComposeProvisioner(ExternalProvisioner):
         containers, loop = await self._services(), asyncio.get_running_loop()
         until = loop.time() + compose.START_S
         for name in names:
-            inspect = partial(self.calls, self.engine.inspect, containers[name])
-            while (status := await inspect()).state != "exited":
+            inspect = partial(self.engine.inspect, containers[name])
+            while (status := await self.calls(inspect)).state != "exited":
                 if loop.time() > until:
                     raise EnvironmentFailure(
                         f"Service {name} still runs after {compose.START_S:.0f} s. See "
