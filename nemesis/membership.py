@@ -146,7 +146,7 @@ class MembersFault(ServerFault):
         """
         membership = membership_of(context)
         await _await_turn(context, self.how)
-        if self.how in ALONE:
+        if self.how in ALONE and not member_operator(context.target):
             await _note_voters(context)
         await self.select(context, ("running",), DOWN)
         context.claims.of(DAMAGED if self.how in ALONE else NO_VOTE).take(MEMBERS, self.nodes)
@@ -228,10 +228,13 @@ class MembersFault(ServerFault):
         await self._start(context)
         if not member_operator(context.target):
             context.release(DOWN)
-        try:
             return await all_vote(context)
+        try:
+            proof = await all_vote(context)
         finally:
-            context.release(DOWN)
+            context.release(DOWN)  # Only now, so that no other fault hits a node while it joins.
+        emptied = (it.nodes[0] for it in context.effects.spans if it.kind is Effect.DISK_EMPTIED)
+        return proof.plus("".join(f"; the disk of {it} was emptied" for it in emptied))
 
 
 @dataclass(kw_only=True)
@@ -448,7 +451,8 @@ async def _insist(
             if errors is not None:
                 errors[:] = [why]
             if deadline < math.inf:
-                give_up_if_late(context, "a change of the members")
+                refusal = f" ({why})" if member_operator(context.target) else ""
+                give_up_if_late(context, f"a change of the members{refusal}")
             if asyncio.get_running_loop().time() >= deadline:
                 raise EnvironmentFailure(f"members not changed: {why}") from error
         await asyncio.sleep(poll_s)

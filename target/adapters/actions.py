@@ -52,6 +52,8 @@ class Actions:
         """The latest call for each action, node that it is about, and node that it asks."""
         self._absent: set[str] = set()
         """The nodes that may have been removed, and were not added since."""
+        self._leaving: set[str] = set()
+        """The nodes whose removal was accepted, but has not shown yet."""
         self._turns = count()
         if reason := self.missing(options.actions):
             raise UsageError(f"--actions: {reason}.")
@@ -94,6 +96,8 @@ class Actions:
     async def unfinished(self, action: str) -> str:
         if calls := [task for key, task in self._calls.items() if key[0] == action]:
             await asyncio.wait(calls)
+        if action == REMOVE and self._leaving:
+            return f"{REMOVE}({min(self._leaving)}) returned, but members() still has this node"
         return self._unfinished.get(action, "")
 
     async def act(self, cluster: Cluster, action: str, node: str, timeout_s: float) -> object:
@@ -129,6 +133,7 @@ class Actions:
 
     async def _voters(self, cluster: Cluster, timeout_s: float) -> tuple[str, ...]:
         found = await self._ask(cluster, await self._in_charge(cluster), MEMBERS, None, timeout_s)
+        self._leaving &= {*found}
         return tuple(it for it in cluster.nodes if it in found)
 
     async def _change(self, cluster: Cluster, action: str, node: str, timeout_s: float) -> None:
@@ -145,6 +150,8 @@ class Actions:
                     if is_member == (action == ADD):
                         return
             raise
+        if action == REMOVE and not self.missing([MEMBERS]):
+            self._leaving.add(node)
 
     def _require_no_change(self, nodes: Collection[str]) -> None:
         """Raises NodeFailure while a change still runs, because it could undo a later one."""
@@ -195,4 +202,6 @@ class Actions:
             result = OutcomeUnknown(words.splitlines()[0])
         if action == REMOVE and node:
             self._absent.add(node)
+        elif action == ADD and node:
+            self._leaving.discard(node)  # Even if it failed, it may have hidden the removal.
         return OutcomeUnknown(f"{what} returned False") if result is False else result

@@ -1,0 +1,185 @@
+"""Tests faults that use an operator's plain actions, on a model of a system in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from itertools import repeat
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from harness.core.cluster import Place, ServerSpec
+from harness.core.errors import EnvironmentFailure, Failed, NodeFailure
+from harness.core.faults import FaultSpec
+from harness.core.operators import ACTION_S, ADD, COMPACT, MEMBERS, REMOVE, TRANSFER
+from harness.core.protocols import NodeStatus, TargetOptions
+from harness.runs.plan import plugins
+from harness.target.adapters.actions import Actions
+from tests.fakes import FakeCluster, context, run
+
+NODES = ("n1", "n2", "n3")
+MISHAPS = st.lists(st.sampled_from(["refused", "request lost", "answer lost", "slow"]), max_size=4)
+
+
+class Requests(Actions):
+    def missing(self, actions):
+        return "no members()" if MEMBERS in actions and not self._target.lists else None
+
+    async def call(self, cluster, at, action, node):
+        mishap = next(self._target.mishaps[action], "")
+        await asyncio.sleep({"slow": 4, "hangs": 2 * ACTION_S}.get(mishap, 0.05))
+        if mishap in ("refused", "request lost"):
+            raise (Failed if mishap == "refused" else OSError)(mishap)
+        result = None if mishap == "ignored" else self._target.apply(action, node)
+        if mishap == "answer lost":
+            raise OSError(mishap)
+        return result
+
+
+class Model:
+    """A system without terms. If it lists its members, it refuses to repeat a change."""
+
+    def __init__(self, *, rejoin="", lists=True, **mishaps):
+        self.lists, self.voters, self.leader, self.is_ready = lists, {*NODES}, "n1", True
+        self.mishaps = defaultdict(lambda: iter(()), {k: iter(v) for k, v in mishaps.items()})
+        self.wiped, self.commands = [], {}
+        self.cluster = FakeCluster(NODES)
+        vars(self.cluster)["place"] = lambda it: Place(it, self.cluster.addresses, "", "", "")
+        vars(self.cluster.processes).update(wipe=self.wipe, set_command=self.set_command)
+        self.operator_actions = Requests(self, TargetOptions(rejoin=rejoin))
+
+    def apply(self, action, node):
+        if action in (ADD, REMOVE):
+            if self.lists and (node in self.voters) == (action == ADD):
+                raise KeyError(node)
+            (self.voters.add if action == ADD else self.voters.discard)(node)
+        self.leader = node if action == TRANSFER else self.leader
+        return sorted(self.voters) if action == MEMBERS else None
+
+    async def wipe(self, node, keep):
+        assert node not in self.voters
+        assert self.cluster.processes.states[node].state == "gone"
+        self.wiped.append(node)
+
+    async def set_command(self, node, spec):
+        self.commands[node] = spec.argv
+
+    async def statuses(self, cluster, timeout_s):
+        roles = {it: "leader" if it == self.leader else "follower" for it in NODES}
+        return {it: NodeStatus(it, roles[it], 0, self.leader) for it in NODES}
+
+    async def await_ready(self, cluster, timeout_s):
+        if not self.is_ready:
+            raise NodeFailure("n2 does not answer")
+
+
+def inject(model, kind, **params):
+    """Returns whether the fault took effect, the evidence, and the proof of its end."""
+    spec = FaultSpec(kind, {"who": "one", "order": NODES[::-1], **params})
+    fault, where = plugins.nemesis(kind).fault(spec), context(model.cluster, model)
+
+    async def steps():
+        try:
+            await fault.begin(where)
+            await asyncio.sleep(1)
+            proof = await fault.prove(where)
+            effect = proof.holds, proof.words
+        except EnvironmentFailure as error:
+            effect = False, str(error)
+        undone = await fault.end(where)
+        await asyncio.sleep(ACTION_S)  # for calls that were left behind
+        return *effect, undone
+
+    return run(steps())
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.sampled_from(["remove", "race", "replace"]), st.booleans(), MISHAPS, MISHAPS)
+def test_all_nodes_return_whatever_happens_to_some_calls(how, lists, removals, additions):
+    rejoin = "{command} --join {node}" if how == "replace" else ""
+    lists |= bool(rejoin)
+    model = Model(rejoin=rejoin, lists=lists, remove_member=removals, add_member=additions)
+    took_effect, words, undone = inject(model, "membership", how=how)
+    assert took_effect, words
+    assert undone.holds, undone.words
+    assert model.voters == {*NODES}
+    assert model.cluster.is_whole()
+    assert model.wiped == (["n3"] if rejoin else [])
+    assert model.commands == ({"n3": ("{command}", "--join", "n3")} if rejoin else {})
+
+
+@pytest.mark.parametrize("mishap", ["refused", "request lost", "ignored", "hangs"])
+def test_a_node_that_was_not_removed_keeps_its_disk(mishap):
+    model = Model(rejoin="{command}", remove_member=repeat(mishap))
+    took_effect, _, undone = inject(model, "membership", how="replace")
+    assert (took_effect, model.wiped, model.cluster.is_whole()) == (False, [], True)
+    # In the other cases the removal may still come.
+    assert undone.holds == (mishap in ("refused", "request lost"))
+
+
+def test_a_disk_stays_until_all_others_know_of_the_removal():
+    model = Model(rejoin="{command}")
+    model.is_ready = False
+    *_, undone = inject(model, "membership", how="replace")
+    assert (undone.holds, model.wiped) == (False, [])
+
+
+@pytest.mark.parametrize("mishap", ["refused", "request lost", "ignored", "hangs"])
+def test_a_broken_add_member_is_not_blamed_on_the_system(mishap):
+    *_, undone = inject(Model(add_member=repeat(mishap)), "membership", how="remove")
+    assert (undone.holds, undone.figures) == (False, {})
+    assert ADD in undone.words
+
+
+def test_no_node_is_removed_if_members_is_broken():
+    model = Model(members=repeat("request lost"))
+    took_effect, words, undone = inject(model, "membership", how="remove")
+    assert (took_effect, undone.holds, model.voters) == (False, True, {*NODES})
+    assert "members() at n1 raised OSError" in words
+
+
+@pytest.mark.parametrize("mishap", ["", "slow", "answer lost", "ignored", "refused", "hangs"])
+def test_a_transfer_counts_if_the_leader_changes(mishap):
+    model = Model(transfer_leadership=repeat(mishap))
+    took_effect, *_ = inject(model, "transfer", moves=1)
+    assert took_effect == (model.leader != "n1") == (mishap in ("", "slow", "answer lost"))
+
+
+@pytest.mark.parametrize("kind", ["snapshot", "action"])
+@pytest.mark.parametrize("mishap", ["", "slow", "refused", "answer lost", "hangs"])
+def test_other_actions_count_if_they_return(kind, mishap):
+    model = Model(compact=repeat(mishap))
+    took_effect, words, undone = inject(model, kind, action=COMPACT, at_leader=True)
+    assert (took_effect, undone.holds) == (mishap in ("", "slow"), mishap != "hangs")
+    assert "compact()" in words
+
+
+class Versions(Model):
+    def __init__(self, folder, new):
+        super().__init__()
+        self.new = new
+        vars(self.cluster)["home"] = lambda _: folder
+
+    def server(self, place):
+        return ServerSpec(("old",))
+
+    def upgraded_server(self, place):
+        return ServerSpec((self.new,))
+
+    async def set_command(self, node, spec):
+        await super().set_command(node, spec)
+        self.cluster.processes.exits_at_start = {node} if spec.argv == ("wrong",) else set()
+
+
+@pytest.mark.parametrize(
+    ("new", "stays", "last", "starts"),
+    [("new", True, "new", 2), ("new", False, "old", 3), ("wrong", True, "old", 1)],
+)
+def test_upgrades_by_a_command(new, stays, last, starts, tmp_path):
+    model = Versions(tmp_path, new)
+    took_effect, _, undone = inject(model, "upgrade", who="all", stays=stays)
+    assert (took_effect, undone.holds, model.cluster.is_whole()) == (new != "wrong", True, True)
+    assert {*model.commands.values()} == {(last,)}
+    assert model.cluster.processes.states["n1"].starts == starts
