@@ -57,7 +57,7 @@ class Mount:
         """The IDs of the requests at which the server has stalled."""
         self._watching: int | None = None
         """The request with which :mod:`.writeback` waits while its page is dirty."""
-        self._is_blind = False
+        self._is_blind = True
         """Whether that page may be clean, so that a call of sync(2) would go unnoticed."""
         self._was_cleaned = False
         """Whether the kernel has written the page before that request arrived."""

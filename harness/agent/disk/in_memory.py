@@ -1,16 +1,10 @@
-"""A simulated disk in memory, into which faults can be injected.
+"""The faults that all disks share, and the files of a simulated disk.
 
-Each simulated node has one. Real nodes have the same disk behind a file system
-(:mod:`harness.agent.disk.fuse`), so a fault has the same effect on every runtime.
+Real nodes have other files (:mod:`harness.agent.disk.tree`), because their servers do more than
+append.
 
-A power loss keeps synced data. If synced data was overwritten after the last sync, the old data
-returns. If data was appended after the last sync, all of it is lost, or only the part after a
-random position. This position may be in the middle of a write, and the last sectors before it may
-contain only zeros. Journalling file systems treat appended data like this. Creating, removing and
-truncating a file is durable at once, except for removals in the simulation
-(:mod:`harness.runtime.sim.disk`).
-
-If only the server's process ends, no data is lost.
+In the simulation, a power loss removes all data that was appended after the last sync, or only the
+part after a random position. The last sectors before this position may contain only zeros.
 """
 
 from __future__ import annotations
@@ -156,22 +150,11 @@ class File:
         data: the content.
         durable: the number of bytes from the beginning that are durable.
         syncing: the value that ``durable`` gets when the current sync ends.
-        replaced: (position, bytes) of durable data that was overwritten since the last sync, the
-            oldest first. A power loss restores it.
     """
 
     data: bytearray = field(default_factory=bytearray)
     durable: int = 0
     syncing: int = 0
-    replaced: list[tuple[int, bytes]] = field(default_factory=list)
-
-    def write(self, at: int, data: bytes) -> None:
-        """Writes at a position. A gap after the end of the file is filled with zeros."""
-        if at < self.durable:
-            end = min(at + len(data), self.durable)
-            self.replaced.append((at, bytes(self.data[at:end])))
-        self.data.extend(bytes(max(0, at - len(self.data))))
-        self.data[at : at + len(data)] = data
 
     def truncate(self, size: int) -> None:
         """Sets the size of the file. If the file grows, the new part is filled with zeros."""
@@ -185,14 +168,12 @@ class File:
 
     def settle(self) -> None:
         """Ends the current sync. The data that was synced is durable from now on."""
-        self.replaced.clear()
         self.durable = max(self.durable, self.syncing)
 
     def rewrite(self, data: bytes) -> None:
         """Replaces the content. The new content is durable."""
         self.data[:] = data
         self.durable = self.syncing = len(data)
-        self.replaced.clear()
 
 
 class Device:
@@ -312,16 +293,11 @@ class Disk(Device):
         return sum(self._lose(file) for _, file in sorted(self.files.items()))
 
     def _lose(self, file: File) -> int:
-        lost = 0
-        while file.replaced:
-            at, data = file.replaced.pop()
-            file.data[at : at + len(data)] = data
-            lost += len(data)
         tail = len(file.data) - file.durable
         if not tail:
-            return lost
+            return 0
         kept = self._rng.randrange(tail) if self._rng.random() < 0.5 else 0
-        lost += tail - kept
+        lost = tail - kept
         del file.data[file.durable + kept :]
         if kept and self._rng.random() < 0.25:
             # The file's new size was stored before its data. The missing data is whole sectors.

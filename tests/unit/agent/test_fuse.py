@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.conftest import unavailable
 
 SCRIPT = """
-import errno, fcntl, mmap, os, random, sqlite3, sys
+import errno, fcntl, mmap, os, random, signal, socket, sqlite3, stat, subprocess, sys, time
 from pathlib import Path
 
 from harness.agent import linux, namespaces
@@ -79,7 +79,68 @@ with sqlite3.connect(top / "db") as database:
 assert database.execute("select count(*) from t").fetchone() == (99,)
 database.close()
 
-# Synced data survives a power loss, even if it was overwritten since.
+# Other kinds of files, and their attributes.
+os.symlink("l", top / "symbolic")
+assert (top / "symbolic").read_text() == "hello"
+os.mkfifo(top / "pipe", 0o600)
+assert os.stat(top / "pipe").st_mode == stat.S_IFIFO | 0o600
+os.chdir(top)
+listener = socket.create_server("socket", family=socket.AF_UNIX)
+socket.socket(socket.AF_UNIX).connect("socket")
+os.utime("l", ns=(1, 1234567890123))
+assert os.stat("l").st_mtime_ns == 1234567890123
+
+# The files of start scripts count as initial content, but not those of the server.
+disks.ask("n1", "settle_all")
+subprocess.run("echo 1 >myid", shell=True)
+Path("node-id").write_text("1")
+disks.ask("n1", "end_set_up")
+assert all("node-id" in disks.ask("n1", "damage", how="flip") for _ in range(20))
+disks.ask("n1", "lose_power")
+assert Path("myid").read_text() == "1\\n"
+
+# Each way to sync saves a new file.
+def survives(flags=0, sync=lambda file: None):
+    Path("new").unlink(missing_ok=True)
+    file, data = os.open("new", os.O_RDWR | os.O_CREAT | flags), os.urandom(8)
+    os.posix_fallocate(file, 0, 8)
+    os.write(file, data)
+    sync(file)
+    os.close(file)
+    disks.ask("n1", "lose_power")
+    return Path("new").exists() and Path("new").read_bytes() == data
+
+for sync in (os.fsync, os.fdatasync, lambda it: mmap.mmap(it, 8).flush(), linux._libc.syncfs):
+    assert all(survives(sync=sync) for _ in range(20)), sync
+assert all(survives(flags) for flags in [os.O_SYNC, os.O_DSYNC, os.O_DSYNC | os.O_DIRECT] * 9)
+while survives():
+    pass
+
+# A held sync ends when it is released or its process is killed, but not at other signals.
+signal.signal(signal.SIGUSR1, lambda *_: None)
+for killed in (False, True):
+    before = disks.ask("n1", "syncs")
+    disks.ask("n1", "hold", on=True)
+    if (child := os.fork()) == 0:
+        os._exit(linux._libc.fsync(os.open(top, os.O_RDONLY)))
+    while not disks.ask("n1", "syncs")["waiting"]:
+        pass
+    os.kill(child, signal.SIGUSR1)
+    time.sleep(0.02)
+    os.kill(child, 9) if killed else disks.ask("n1", "hold", on=False)
+    assert os.waitpid(child, 0)[1] == 9 * killed
+    counts = {name: it - before[name] for name, it in disks.ask("n1", "syncs").items()}
+    assert counts == {"waiting": 0, "held": 1, "finished": 1 - killed}, counts
+disks.ask("n1", "hold", on=False)
+
+# Each open file learns once that a sync has lost data.
+files = [os.open("any", os.O_RDWR) for _ in range(2)]
+disks.ask("n1", "obey", loses_sync=True)
+while os.pwrite(files[0], b"x", 0) and linux._libc.fsync(files[0]) == 0:
+    pass
+assert [linux._libc.fsync(it) for it in files * 2] == [0, -1, 0, 0]
+
+# Synced data survives a power loss, unless it was overwritten since.
 for _ in range(20):
     with (top / "log").open("wb") as log:
         log.write(b"durable")
@@ -89,8 +150,7 @@ for _ in range(20):
         log.write(b"CHANGED and more")
     disks.ask("n1", "lose_power")
     left = (top / "log").read_bytes()
-    assert left.startswith(b"durable"), left
-    assert b" and more".startswith(left[7:].rstrip(bytes(1))), left
+    assert left in (b"durable", b"durable" + bytes(9), b"CHANGED and more"), left
 
 for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken", errno.EIO)):
     disks.ask("n1", "obey", **{name: True})
@@ -101,7 +161,7 @@ for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken"
     else:
         raise AssertionError(name)
 disks.ask("n1", "obey", full=True)
-os.truncate(top / "log", 1)  # The power losses may have emptied the file "l".
+os.truncate(top / "log", 1)
 os.unlink(top / "l")
 disks.ask("n1", "obey")
 
