@@ -40,6 +40,7 @@ nav:
       - Workloads: workloads.md
       - Extending: extending.md
       - New operations: new-operations.md
+      - Power loss: power-loss.md
       - Effects of faults: fault-effects.md
       - Simulation: simulation.md
       - When a run went wrong: explain.md

@@ -6,6 +6,7 @@ A kill may hit a paused server, because SIGKILL works on a stopped process too.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import partial
 from random import Random
 
@@ -14,7 +15,7 @@ from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Sup
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, Proof
 from harness.core.power import tracker_of
-from harness.core.protocols import Fault, FaultContext, Resolved
+from harness.core.protocols import Fault, FaultContext, Resolved, Variant
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
@@ -104,14 +105,23 @@ class KillFault(ServerFault):
         return Proof(True, f"running again: {' '.join(now)}" if now else "nothing killed", figures)
 
 
+@dataclass(kw_only=True)
 class PowerFault(KillFault):
     """A power loss: servers are killed and lose all data that they had not synced.
 
-    They restart when the fault ends.
+    They restart when the fault ends. With ``fresh``, they can also lose what they have written
+    before the cluster first served.
     """
 
     signal = "power lost"
     lost_bytes = 0
+    fresh: bool = False
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        """Cuts the power of the selected servers."""
+        if self.fresh and (disks := tracker_of(context.cluster)):
+            await disks.end_set_up(fresh=True)
+        return await super().begin(context)
 
     async def hit(self, processes: ProcessControl, node: str) -> None:
         power = required(processes, PowerControl, "these nodes cannot have a power loss")
@@ -177,3 +187,13 @@ class Power(Kill):
     name = capability = "power"
     letter = "W"
     injection = PowerFault
+    variants: Mapping[str, Variant] = {
+        **WHO,
+        "fresh": Variant("all servers, also with the files of their first start", by_name=True),
+    }
+
+    def draw(self, draft: Draft) -> dict[str, Value]:
+        if draft.variant != "fresh":
+            return super().draw(draft)
+        draft.variant = "all"
+        return {**super().draw(draft), "fresh": True}

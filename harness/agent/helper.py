@@ -20,7 +20,7 @@ from typing import Any
 from harness.agent import linux
 from harness.agent.tools import ToolFailed
 
-_ANSWER_S = 5.0
+_ANSWER_S = 15.0
 _RECEIVE = 1 << 17
 _BOOT = (
     "import sys; sys.path.insert(0, sys.argv[1]); "

@@ -440,15 +440,16 @@ class Agent:
         # A process that waits for its disk cannot die before the disk has answered.
         self._ask_disk(node, "fail_syncs")
         await killing
+        await asyncio.sleep(0.02)  # The disk may learn of a last sync(2) late.
         return {"lost": self._ask_disk(node, "lose_power")}
 
     def _do_last_loss(self, node: str) -> Answer:
         return {"words": self._ask_disk(node, "last_loss")}
 
-    def _do_end_set_up(self) -> None:
+    def _do_end_set_up(self, fresh: bool) -> None:
         if self._disks is not None:
             for node in self._disks.mount_points:
-                self._disks.ask(node, "end_set_up")
+                self._disks.ask(node, "end_set_up", fresh=fresh)
 
     def _do_listing(self) -> Answer:
         if self._disks is None:

@@ -9,8 +9,12 @@ from typing import Protocol, runtime_checkable
 class TracksFiles(Protocol):
     """A :class:`~harness.core.cluster.DiskControl` that knows who wrote and what was lost."""
 
-    async def end_set_up(self) -> None:
-        """Makes the files that start scripts have written durable. Call it when all nodes serve."""
+    async def end_set_up(self, *, fresh: bool = False) -> None:
+        """Protects everything that was written before the first call from power losses.
+
+        Call it when all nodes serve. A later call with ``fresh`` limits the protection to the files
+        of start scripts.
+        """
 
     async def last_loss(self, node: str) -> str | None:
         """What the last power loss has undone, such as ``12 bytes of log``.

@@ -56,8 +56,8 @@ class Disks:
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)
 
-    async def end_set_up(self) -> None:
-        await self._agent.request("end_set_up")
+    async def end_set_up(self, *, fresh: bool = False) -> None:
+        await self._agent.request("end_set_up", fresh=fresh)
 
     async def last_loss(self, node: str) -> str | None:
         words: str | None = (await self._agent.request("last_loss", node=node))["words"]

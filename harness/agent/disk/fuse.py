@@ -29,6 +29,8 @@ _BUFFER = MAX_WRITE + 4096
 """The kernel refuses a read if the buffer is smaller than the largest request."""
 _BATCH = 64
 _POLL_NS = 5_000_000
+_LATE_S = 0.5
+"""For this long after a call of sync(2), another one may have returned without being noticed."""
 _REQUEST_HEADER = struct.Struct("=4xIQQIII4x")
 _REPLY_HEADER = struct.Struct("=IiQ")
 
@@ -57,8 +59,8 @@ class Mount:
         """The IDs of the requests at which the server has stalled."""
         self._watching: int | None = None
         """The request with which :mod:`.writeback` waits while its page is dirty."""
-        self._is_blind = True
-        """Whether that page may be clean, so that a call of sync(2) would go unnoticed."""
+        self._cleaned_s = -_LATE_S
+        """When the kernel has last written that page."""
         self._was_cleaned = False
         """Whether the kernel has written the page before that request arrived."""
         os.set_blocking(connection, False)
@@ -98,10 +100,9 @@ class Mount:
         self._disk.tree.sync_all()
         if request.opcode == Op.WRITE:
             self._reply(request.unique, self._operations.answer(request))
-            self._was_cleaned = True
+            self._was_cleaned, self._cleaned_s = True, time.monotonic()
         else:
             self._watching = request.unique
-        self._is_blind = self._was_cleaned
         if self._was_cleaned and self._watching is not None:
             self._reply(self._watching, bytes(16))
             self._watching, self._was_cleaned = None, False
@@ -144,8 +145,6 @@ class Mount:
 
     def request(self, method: str, arguments: dict[str, Any]) -> object:
         """Handles a request of the agent: calls a method of this class or of :class:`NodeDisk`."""
-        if self._is_blind:
-            self._disk.tree.sync_all()
         return getattr(self if hasattr(self, method) else self._disk, method)(**arguments)
 
     def obey(self, **faults: Any) -> None:
@@ -167,6 +166,16 @@ class Mount:
     def syncs(self) -> dict[str, int]:
         """The numbers of syncs that wait now, that began during a hold, and that succeeded."""
         return {"waiting": len(self._syncs), "held": self._held, "finished": self._finished}
+
+    def may_miss_sync(self) -> bool:
+        """Whether a call of sync(2) may be unnoticed. Some kernels do not wait for FUSE in it."""
+        return self._watching is None or time.monotonic() < self._cleaned_s + _LATE_S
+
+    def lose_power(self) -> int:
+        """Undoes changes that were certainly not synced. Returns the number of lost bytes."""
+        if self.may_miss_sync():
+            self._disk.tree.sync_all()
+        return self._disk.lose_power()
 
     def hold_syncs(self) -> bool:
         """Begins a power loss: no sync ends. Returns whether the server waits for the disk."""

@@ -31,6 +31,8 @@ class NodeDisk(Device):
         self._loss = Loss({}, [])
         self._filled = 0
         """The moment at which the disk had its initial content."""
+        self._protected = 0
+        """A power loss undoes nothing up to this moment."""
         self._size_before_damage = 0
 
     def listing(self) -> list[tuple[str, int]]:
@@ -44,13 +46,17 @@ class NodeDisk(Device):
         for file in self.tree.files().values():
             file.is_original = True
 
-    def end_set_up(self) -> None:
-        """Treats the files that start scripts have written like initial content."""
-        for file in self.set_up.of_scripts() if self.set_up else ():
-            self.tree.sync(file, self.tree.moment)
-            file.is_original = True
-        self.tree.sync(self.tree.root, self.tree.moment)
+    def end_set_up(self, *, fresh: bool = False) -> None:
+        """See :meth:`harness.core.power.TracksFiles.end_set_up`."""
+        if self.set_up:
+            self._protected = self.tree.moment
+            for file in self.set_up.of_scripts():
+                self.tree.sync(file, self.tree.moment)
+                file.is_original = True
+            self.tree.sync(self.tree.root, self.tree.moment)
         self.set_up = None
+        if fresh:
+            self._protected = 0
 
     def begin_sync(self, inode: Inode) -> bool:
         """Returns False if the sync has lost the file's data instead of saving it.
@@ -70,6 +76,7 @@ class NodeDisk(Device):
 
     def lose_power(self) -> int:
         """Simulates a power loss. Returns the number of lost bytes."""
+        self.tree.sync_all(self._protected)
         self._loss = self.tree.lose_power()
         return sum(self._loss.written.values())
 

@@ -207,10 +207,10 @@ class Tree:
         if not file.unsynced:
             self._dirty.pop(file, None)
 
-    def sync_all(self) -> None:
-        """Makes everything durable."""
+    def sync_all(self, until: int | None = None) -> None:
+        """Makes everything durable, or everything up to a moment."""
         for inode in (self.root, *self._dirty):
-            self.sync(inode, self.moment)
+            self.sync(inode, self.moment if until is None else until)
 
     def lose_power(self) -> Loss:
         """Undoes changes that are not durable. What is left is durable."""

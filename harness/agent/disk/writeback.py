@@ -20,11 +20,12 @@ NAME = ".quorum-writeback"
 
 # The disk answers the ioctl when the page is clean again.
 _PROGRAM = """
-import fcntl, mmap
-page = mmap.mmap(0, 1)
+import fcntl, mmap, sys
+file = int(sys.argv[1])
+page = mmap.mmap(file, 1)
 while True:
     page[0] = 1
-    fcntl.ioctl(0, 0)
+    fcntl.ioctl(file, 0)
 """
 
 
@@ -32,4 +33,7 @@ def watch(root: Path | str) -> None:
     """Starts the process for the disk that is mounted at ``root``."""
     command, quiet = [sys.executable, "-I", "-S", "-c", _PROGRAM], subprocess.DEVNULL
     with Path(root, NAME).open("r+b", buffering=0) as file:
-        reap_later(subprocess.Popen(command, stdin=file, stdout=quiet, stderr=quiet))
+        command.append(str(number := file.fileno()))
+        reap_later(
+            subprocess.Popen(command, stdin=quiet, stdout=quiet, stderr=quiet, pass_fds=[number])
+        )

@@ -90,11 +90,14 @@ socket.socket(socket.AF_UNIX).connect("socket")
 os.utime("l", ns=(1, 1234567890123))
 assert os.stat("l").st_mtime_ns == 1234567890123
 
+while disks.ask("n1", "may_miss_sync"):
+    time.sleep(0.005)
+
 # The files of start scripts count as initial content, but not those of the server.
 disks.ask("n1", "settle_all")
 subprocess.run("echo 1 >myid", shell=True)
 Path("node-id").write_text("1")
-disks.ask("n1", "end_set_up")
+disks.ask("n1", "end_set_up", fresh=True)
 assert all("node-id" in disks.ask("n1", "damage", how="flip") for _ in range(20))
 disks.ask("n1", "lose_power")
 assert Path("myid").read_text() == "1\\n"
@@ -110,11 +113,19 @@ def survives(flags=0, sync=lambda file: None):
     disks.ask("n1", "lose_power")
     return Path("new").exists() and Path("new").read_bytes() == data
 
-for sync in (os.fsync, os.fdatasync, lambda it: mmap.mmap(it, 8).flush(), linux._libc.syncfs):
+for sync in (os.fsync, os.fdatasync, lambda it: mmap.mmap(it, 8).flush()):
     assert all(survives(sync=sync) for _ in range(20)), sync
 assert all(survives(flags) for flags in [os.O_SYNC, os.O_DSYNC, os.O_DSYNC | os.O_DIRECT] * 9)
 while survives():
     pass
+
+def sync_everything(file):
+    linux._libc.syncfs(file)
+    for expected in (True, False):
+        while disks.ask("n1", "may_miss_sync") != expected:
+            time.sleep(0.005)
+
+assert survives(sync=sync_everything) and survives(sync=sync_everything)
 
 # A held sync ends when it is released or its process is killed, but not at other signals.
 signal.signal(signal.SIGUSR1, lambda *_: None)

@@ -208,3 +208,14 @@ def test_damage_avoids_padding_and_initial_content(how):
         assert (data[:7], data[2 * PAGE + 1 :][:9]) != (b"head\0\0\0", b"\0\0\0record")
         disk.repair()
         assert (content(log), content(config)) == (sound, b"x" * 9000)
+
+
+@pytest.mark.parametrize(("fresh", "left"), [(False, b"id"), (True, b"")])
+def test_the_files_of_the_first_start_are_lost_only_on_request(fresh, left):
+    disk = NodeDisk(random.Random(3))
+    file = create(disk.tree, "identity", b"id")
+    disk.end_set_up()
+    disk.tree.write(file, 2, b"later")
+    disk.end_set_up(fresh=fresh)
+    disk.lose_power()
+    assert content(file) == left

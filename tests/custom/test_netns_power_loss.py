@@ -1,0 +1,32 @@
+"""Cuts the power of a user's server, from the command line to the stored fault."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.cli.commands import ROOT, harness_process, need
+
+pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
+
+STORE = ROOT / "examples" / "store"
+
+
+@pytest.mark.parametrize("writes", [True, pytest.param(False, marks=pytest.mark.soak)])
+def test_a_power_loss_records_the_lost_files(tmp_path: Path, writes: bool) -> None:
+    need("netns")
+    writer = "while sleep 0.02; do echo x >>data/ledger; done &" * writes
+    (tmp_path / "start.sh").write_text(f'{writer} exec "$@"')
+    server = f"sh start.sh python3 {STORE}/store.py --me {{address}}:8000 --nodes {{nodes:8000}}"
+    done = harness_process(
+        *("run", "--server", server, "--client", str(STORE / "client.py"), "--nodes", "1"),
+        *("--nemesis", "power", "--intensity", "brutal", "--time-limit", "5", "--seed", "1"),
+        *("--runtime", "netns", "--keep-going"),
+        cwd=tmp_path,
+    )
+    stored = next(tmp_path.rglob("faults.jsonl")).read_text().splitlines()
+    effects = str([json.loads(it).get("effects") for it in stored])
+    assert ("bytes of ledger" in effects) == writes, done.stdout
+    assert ("HAD NO EFFECT" in done.stdout) != writes
