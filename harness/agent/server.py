@@ -435,6 +435,8 @@ class Agent:
             if self._ask_disk(node, "hold_syncs"):
                 break
             await asyncio.sleep(0.002)
+        # Otherwise some of the server's processes would notice that others have died.
+        processes.send(self._server(node)(), signal.SIGSTOP)
         killing = asyncio.create_task(self._do_kill(node))
         await asyncio.sleep(0)
         # A process that waits for its disk cannot die before the disk has answered.

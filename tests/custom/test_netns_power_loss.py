@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import json
+import re
 from pathlib import Path
 
 import pytest
 
 from tests.cli.commands import ROOT, harness_process, need
 
-pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.netns, pytest.mark.soak, pytest.mark.timeout(240)]
 
 STORE = ROOT / "examples" / "store"
 
 
-@pytest.mark.parametrize("writes", [True, pytest.param(False, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("writes", [True, False])
 def test_a_power_loss_records_the_lost_files(tmp_path: Path, writes: bool) -> None:
     need("netns")
     writer = "while sleep 0.02; do echo x >>data/ledger; done &" * writes
@@ -26,7 +26,6 @@ def test_a_power_loss_records_the_lost_files(tmp_path: Path, writes: bool) -> No
         *("--runtime", "netns", "--keep-going"),
         cwd=tmp_path,
     )
-    stored = next(tmp_path.rglob("faults.jsonl")).read_text().splitlines()
-    effects = str([json.loads(it).get("effects") for it in stored])
-    assert ("bytes of ledger" in effects) == writes, done.stdout
+    stored = next(tmp_path.rglob("faults.jsonl")).read_text()
+    assert bool(re.search(r'"detail": ?"[^"]* of ledger', stored)) == writes, done.stdout
     assert ("HAD NO EFFECT" in done.stdout) != writes

@@ -11,16 +11,17 @@ import errno
 import os
 import random
 import signal
+import stat
 import struct
 import time
-from collections.abc import Collection, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
 from harness.agent import linux
 from harness.agent.disk.node_disk import NodeDisk
-from harness.agent.disk.operations import MAX_WRITE, Op, Operations, Request
+from harness.agent.disk.operations import CACHED_NS, MAX_WRITE, Op, Operations, Request
 from harness.agent.disk.set_up import status_of
 from harness.agent.disk.tree import Inode
 from harness.agent.helper import Timers, serve
@@ -175,7 +176,25 @@ class Mount:
         """Undoes changes that were certainly not synced. Returns the number of lost bytes."""
         if self.may_miss_sync():
             self._disk.tree.sync_all()
-        return self._disk.lose_power()
+        with self._past_the_cache():
+            return self._disk.lose_power()
+
+    def wipe(self, keep: Collection[str] = ()) -> int:
+        """See :meth:`NodeDisk.wipe`."""
+        with self._past_the_cache():
+            return self._disk.wipe(keep)
+
+    @contextmanager
+    def _past_the_cache(self) -> Iterator[None]:
+        """Waits until the kernel has forgotten the folders that the block has removed.
+
+        A notification could deadlock, because it needs locks that waiting requests hold.
+        """
+        root = self._disk.tree.root
+        folders = {it for it in root.walk() if stat.S_ISDIR(it[1].mode)}
+        yield
+        if folders.difference(root.walk()):
+            time.sleep(1.2 * CACHED_NS / 1e9)
 
     def hold_syncs(self) -> bool:
         """Begins a power loss: no sync ends. Returns whether the server waits for the disk."""

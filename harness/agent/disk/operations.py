@@ -52,6 +52,11 @@ class Request(NamedTuple):
 
 
 MAX_WRITE = 1 << 17
+CACHED_NS = 200_000_000
+"""How long the kernel may cache a folder, which saves two requests for each part of a path.
+
+It may not cache files, because faults change them without its knowledge.
+"""
 _CHANGES: dict[int, tuple[str, int | None]] = {
     Op.CREATE: ("create", 16),
     Op.WRITE: ("write", None),
@@ -126,9 +131,8 @@ class Operations:
     def _entry(self, inode: Inode) -> bytes:
         self.inodes[inode.number] = inode
         self._lookups[inode.number] += 1
-        # The kernel may cache nothing (all validity times are 0), because a power loss changes
-        # files without the kernel's knowledge.
-        return struct.pack("=Q32x", inode.number) + _attributes(inode)
+        cached_ns = CACHED_NS * stat.S_ISDIR(inode.mode)
+        return struct.pack("=Q24xII", inode.number, cached_ns, cached_ns) + _attributes(inode)
 
     def _do_init(self, *_: object) -> bytes:
         return struct.pack("=IIIIHHII36x", 7, 31, MAX_WRITE, _BIG_WRITES, 16, 12, MAX_WRITE, 1)
@@ -146,7 +150,7 @@ class Operations:
         return self._entry(inode)
 
     def _do_getattr(self, inode: Inode, _: Request) -> bytes:
-        return bytes(16) + _attributes(inode)
+        return struct.pack("=8xI4x", CACHED_NS * stat.S_ISDIR(inode.mode)) + _attributes(inode)
 
     def _do_setattr(self, inode: Inode, request: Request) -> bytes:
         valid, size, seconds, nanoseconds, mode, uid, gid = request.fields("I12xQ16xq12xI4xI4xII")

@@ -119,6 +119,15 @@ assert all(survives(flags) for flags in [os.O_SYNC, os.O_DSYNC, os.O_DSYNC | os.
 while survives():
     pass
 
+# The kernel does not remember a folder that a power loss has removed.
+os.mkdir("folder")
+while "folder" in os.listdir():
+    os.rmdir("folder")
+    os.fsync(os.open(top, os.O_RDONLY))
+    os.mkdir("folder")
+    disks.ask("n1", "lose_power")
+assert not os.path.exists("folder")
+
 def sync_everything(file):
     linux._libc.syncfs(file)
     for expected in (True, False):

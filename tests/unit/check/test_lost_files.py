@@ -12,8 +12,14 @@ from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.runs.judge.remarks import remarks
 from tests.unit.reports.records import fault, ms, op, valid
 
-LOSSES = [(10, "n1", "early.db"), (20, "n1", "next.db"), (30, "n1", "late.db"), (31, "n2", "two.db"),
-          (35, "n1", ""), (50, "n1", "after.db")]  # fmt: skip
+LOSSES = [
+    (10, "n1", "early.db"),
+    (20, "n1", "next.db"),
+    (30, "n1", "late.db"),
+    (31, "n2", "two.db"),
+    (35, "n1", ""),
+    (50, "n1", "after.db"),
+]
 
 
 @pytest.mark.parametrize(
