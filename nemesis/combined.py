@@ -81,7 +81,9 @@ def combined(
     streams = {name: faults(name) for name in variants}
     groups = [[plan(*story)[0]] for story in stories]
     stopping = {
-        name for name, variant in variants.items() if allowed.get((name, variant)) in STOP_ALL
+        name
+        for name, variant in variants.items()
+        if allowed.get((name, variant)) in STOP_ALL or getattr(nemeses[name], "alone", False)
     }
     for names in _turns(rng, sorted(variants), stopping, told, periods - len(stories)):
         groups.append([next(streams[name]) for name in names])

@@ -105,6 +105,8 @@ class Family:
     """
     stories: Mapping[str, Story] = {}
     """The variants that are a classic story."""
+    alone = False
+    """Whether its faults share a period with others only if the load is too short."""
     needs_traffic = False
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     injection: type[Fault]

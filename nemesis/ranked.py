@@ -20,9 +20,10 @@ from harness.nemesis.combined import Planner, numbered
 RANKING = (
     ("partition:leader-minority", "partition:leader"),
     ("power:all", "kill:all"),
-    ("clock",),
+    ("clock:skew",),
     ("kill:leader",),
     ("survivors:witness-power", "survivors:witness"),
+    ("action",),
     ("unaware",),
     ("crash",),
     ("unsynced",),
@@ -39,7 +40,9 @@ RANKING = (
     ("rivals",),
     ("shuffle",),
 )
-"""The first faults. Each period has the first fault of its line that is possible."""
+"""The strongest faults. Each period has the first fault of its line that is possible."""
+FIXED = 5
+"""How many periods keep their place. The seed moves the others, so that a series tries them all."""
 
 MILD = frozenset(("slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"))
 """Nemeses that a system rarely notices alone, mostly because TCP hides them. They share periods."""
@@ -115,10 +118,13 @@ def _periods(
     """
     lines = ([*filter(allows, line)][:1] for line in RANKING)
     strong = [*([it] for it in named), *filter(None, lines)]
-    yield from strong
     had_turn = {it.partition(":")[0] for (it,) in strong}
-    yield from _shuffled(rng, [it for it in names if it not in had_turn])
-    again = cycle(strong or [names[:1]])
+    every = [*strong, *_shuffled(rng, [it for it in names if it not in had_turn])]
+    fixed = len(named) + FIXED
+    yield from every[:fixed]
+    moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.random())
+    yield from (period for _, period in moved)
+    again = cycle(strong or every)
     while True:
         others = [*_shuffled(rng, names), *(it for it in PAIRS if all(map(allows, it)))]
         for period in rng.sample(others, len(others)):

@@ -44,6 +44,7 @@ class Observations:
         read_back: ``read_back(nodes, keys)`` lets additional clients read this number of the last
             changed keys at each of the nodes. It does not wait.
         failovers_s: how long each observed failover took.
+        election_s: the longest time for which a round has waited for an election.
         fails_over: False if the run has waited for a failover in vain.
         open: the calls that have not ended, by their index.
         write: lets an additional client write at a node, so that later writes cannot hide the loss
@@ -55,6 +56,7 @@ class Observations:
     sets_pace: bool = False
     read_back: Callable[[Collection[str], int], None] = lambda *_: None
     failovers_s: list[float] = field(default_factory=list)
+    election_s: float = 0.0
     fails_over: bool = True
     succession: Succession = field(default_factory=Succession)
     open: Mapping[int, Invoke] = field(default_factory=dict)

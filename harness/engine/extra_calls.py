@@ -32,7 +32,8 @@ class ExtraCalls:
 
     def burst(self, node: str, clients: int, calls: int = 1) -> None:
         """See :attr:`FaultContext.burst`. Of the first two threads, one is usually a writer."""
-        self.workers[:2][-1].burst(node, min(clients, self._room()), calls)
+        # Calls at a node that is cut off must leave room for those at the next leader.
+        self.workers[:2][-1].burst(node, min(clients, (self._room() + 1) // 2), calls)
 
     def write(self, node: str) -> None:
         """See :attr:`Observations.write`."""

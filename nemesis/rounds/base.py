@@ -29,6 +29,7 @@ from harness.core.protocols import (
     NodeStatus,
     ReportsLogs,
     Resolved,
+    Target,
 )
 from harness.core.reference_counts import NO_WRITES
 from harness.core.rng import derive
@@ -344,12 +345,9 @@ class SteeringFault(RoundsFault):
         seen, since_ns = context.seen, context.seen.now()
         seen.read_back(self.order, 1)  # These reads wait for the new leader's first moment.
         new = await await_system(context, later, patience_s(context), poll_s)
-        waited_s = (seen.now() - since_ns) / SECOND
+        seen.election_s = max(seen.election_s, (seen.now() - since_ns) / SECOND)
         if new is not None:
             seen.read_back((new.node,), 2)
-            seen.failovers_s.append(waited_s)
-        elif waited_s >= LONGEST_S:
-            seen.fails_over = False
         return new
 
     async def require(
@@ -422,9 +420,14 @@ class Steering(Family):
     capability = "late"
     colour = "partition"
     least_nodes = 3
-    requires: tuple[type, str] = (HasLeader, "its client has no method leader()")
     weight = 4
     latency_ms = (2, 8)
+
+    def unfit(self, target: Target, *, simulated: bool) -> str | None:
+        blind = (
+            None if isinstance(target, HasLeader) else "add the method leader(self) to its client"
+        )
+        return super().unfit(target, simulated=simulated) or blind
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         return {

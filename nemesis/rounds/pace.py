@@ -19,6 +19,7 @@ REAL_ASK_S = 0.3
 """The same on real nodes, where a client may have to connect first."""
 ELECTION_S = 2.0
 """How long a round waits at least for an election."""
+FAILOVERS = 2.5
 LONGEST_S = 15.0
 """How long it waits at most. The engine allows twice this time for the last round."""
 REAL_LATENCY_MS = 12
@@ -32,12 +33,14 @@ def ask_s(context: FaultContext) -> float:
 
 
 def patience_s(context: FaultContext, simulated_s: float = ELECTION_S) -> float:
-    """How long to wait for an election or a restart: on real nodes, twice the slowest failover."""
+    """How long to wait for an election or a restart: on real nodes, a few failovers.
+
+    If no other fault has measured a failover, the rounds' own elections count.
+    """
     seen, limit_s = context.seen, simulated_s
-    if seen.sets_pace and seen.failovers_s:
-        limit_s = min(LONGEST_S, max(ELECTION_S, 2 * max(seen.failovers_s)))
-    elif seen.sets_pace:
-        limit_s = LONGEST_S if seen.fails_over else ELECTION_S
+    if seen.sets_pace:
+        usual_s = median(seen.failovers_s or [seen.election_s or LONGEST_S])
+        limit_s = min(LONGEST_S, max(ELECTION_S, FAILOVERS * usual_s * seen.fails_over))
     return min(limit_s, context.left_s())
 
 

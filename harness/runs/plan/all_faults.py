@@ -18,7 +18,9 @@ def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
     nemesis = plugins.nemesis(name)
     if (least := getattr(nemesis, "least_nodes", 1)) > len(spec.node_names):
         return f"use at least {least} nodes"
+    # A new method of the client does not help if the runtime lacks the fault.
     if refusal := system.refusal(name):
+        refusal = system.runtime.lacks(nemesis.capability) or refusal
         return refusal.removeprefix(f"target {system.target.name}: ")
     if all(it.by_name for it in nemesis.variants.values()) or (
         getattr(nemesis, "by_name_on_real_nodes", False) and not system.simulated

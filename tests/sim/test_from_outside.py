@@ -1,0 +1,124 @@
+"""Faults in rounds and ``--nemesis all``, for a system that tells only who its leader is."""
+
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from harness import reports
+from harness.core.faults import Proof
+from harness.core.units import SECOND
+from harness.engine.failovers import periods
+from harness.nemesis.ranked import MILD
+from harness.reports.words import run_command
+from harness.runs.judge.adequacy import adequacy
+from harness.runs.plan.prepare import prepare
+from harness.runs.search.swarm import swarm
+from tests.sim.outside import hide_internals, prepared, run
+
+
+@pytest.fixture(autouse=True)
+def from_outside(monkeypatch):
+    hide_internals(monkeypatch)
+
+
+def kinds(**options):
+    return [it.fault.kind for it in prepared(**({"nemesis": "all"} | options)).plan.schedule]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("nemesis", "achievement"),
+    [
+        ("survivors:cut", "unequal"),
+        ("survivors:witness-power", "witnesses"),
+        ("deposed", "returns"),
+        ("unaware", "unaware"),
+        ("handover", "resumed"),
+        ("laggard", "recoveries"),
+        ("stalemate", "elections"),
+        ("rivals", "elections"),
+        ("shuffle", "transfers"),
+    ],
+)
+def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achievement):
+    record = run(tmp_path, nemesis=nemesis, time_limit=6)
+    assert record.ending.word == "valid"
+    assert record.faults[0].took_effect.figures[achievement]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "nemesis"),
+    [
+        ("read-before-own-term-commit", "survivors:witness"),
+        ("log-not-fsynced", "survivors:witness-power"),
+        ("read-joins-round", "unaware"),
+        ("two-changes-at-once", "rivals"),
+    ],
+)
+def test_clients_see_the_bug(tmp_path, bug, nemesis):
+    record = run(tmp_path, bug=bug, nemesis=nemesis, time_limit=25, recovery_timeout=3)
+    assert any(it.anomalies for it in record.results if it.checker in record.plan.checkers)
+
+
+@pytest.mark.slow
+def test_a_round_waits_for_a_slow_election(tmp_path):
+    slow = {"election_timeout": (4000, 5000), "time_limit": 6, "rate": 10}
+    (fault,) = run(tmp_path, nemesis="survivors:witness", **slow).faults
+    assert fault.took_effect.figures["witnesses"] == 1
+
+
+@pytest.mark.slow
+def test_a_short_run_ends_in_time_and_names_what_it_has_not_tested(tmp_path):
+    record = run(tmp_path, nemesis="all", time_limit=16, rate=15)
+    assert record.ending.word == "valid"
+    assert record.faults[-1].asked_ns < 16 * SECOND
+    notes = " ".join(reports.build(record).notes)
+    named = {it for it in record.plan.spec.nemeses if f" {it}," in notes or f" {it}." in notes}
+    assert named == {*record.plan.spec.nemeses} - {it.kind for it in record.faults} != set()
+
+    def in_vain(number):
+        failed = (replace(it, bit=Proof(False, "")) for it in record.faults[:number])
+        return replace(record, faults=(*failed, *record.faults[number:]))
+
+    assert not adequacy(in_vain(1)).reasons
+    assert "no effect: partition." in " ".join(reports.build(in_vain(1)).notes)
+    assert adequacy(in_vain(2)).reasons
+
+
+def test_the_classic_faults_come_first_even_on_one_node():
+    assert kinds(time_limit=30)[:4] == ["partition", "power", "clock", "kill"]
+    assert kinds(time_limit=30, nodes=1)[:3] == ["power", "clock", "kill"]
+    assert kinds(time_limit=4) == ["partition"]
+
+
+def test_a_named_nemesis_comes_first_and_keeps_its_variant():
+    assert kinds(nemesis="all,late,rate", time_limit=4) == ["late", "rate"]
+    schedule = prepared(nemesis="all,kill:one", time_limit=300).plan.schedule
+    assert {it.fault.params["who"] for it in schedule if it.fault.kind == "kill"} == {"one"}
+
+
+def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
+    plan = prepared(nemesis="all", time_limit=170).plan
+    assert {it.fault.kind for it in plan.schedule} == {*plan.spec.nemeses}
+    shared = {it.fault.kind for period in periods(plan.schedule) if period[1:] for it in period}
+    assert MILD < shared <= MILD | {"partition", "kill", "power", "pause", "clock"}
+
+
+def test_other_seeds_try_other_nemeses():
+    assert len({it for seed in range(5) for it in kinds(time_limit=30, seed=seed)}) > 13
+
+
+def test_the_options_of_a_plan_give_the_same_plan():
+    first = prepared(nemesis="all,late")
+    assert prepare(first.plan.spec).plan == first.plan
+    assert "all,late" in shlex.split(run_command(first.plan))
+    assert not swarm(first.plan.spec, first.system).optional
+
+
+def test_each_nemesis_that_is_left_out_is_named_with_its_reason():
+    notes = prepared(nemesis="all", nodes=2).plan.notes
+    (few,) = (it for it in notes if it.endswith("use at least 3 nodes"))
+    assert "survivors" in few and "membership" in few and "partition" not in " ".join(notes)
+    assert len(prepared(nemesis="kill").plan.notes) == 1
