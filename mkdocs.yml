@@ -41,6 +41,7 @@ nav:
       - Extending: extending.md
       - New operations: new-operations.md
       - Power loss: power-loss.md
+      - Clock skew: clock-skew.md
       - Effects of faults: fault-effects.md
       - Simulation: simulation.md
       - When a run went wrong: explain.md

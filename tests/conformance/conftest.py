@@ -25,6 +25,7 @@ import pytest
 
 from harness.core.cluster import Cluster, Link, Provision, Runtime, ServerSpec
 from harness.core.plan import RunSpec
+from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import Target
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import Exchanges, OwnsEventLoop
@@ -84,6 +85,7 @@ NEVER = {
     ("kubernetes", "disk"),
     ("kubernetes", "resources"),
     ("kubernetes", "answers"),
+    ("kubernetes", PROCESS_CLOCKS),
 }
 """The capabilities that a runtime lacks on every machine."""
 SIMULATED = [
@@ -223,7 +225,7 @@ def running(
     folder = tmp_path_factory.mktemp(f"{variant.name}-{variant.firewall}")
     loop_factory = runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None
     target = None if loop_factory is None else cast(Target, SimEcho())
-    lacks = {it: runtime.lacks(it) for it in ("disk", "answers", "resources")}
+    lacks = {it: runtime.lacks(it) for it in ("disk", "answers", "resources", PROCESS_CLOCKS)}
     provision = Provision(
         secrets.token_hex(4), NODES, folder, variant.firewall, target, disks=lacks["disk"] is None
     )

@@ -4,7 +4,7 @@ It answers commands over TCP on :data:`PORT`, one line each:
 
 - ``echo X``: X.
 - ``count``: adds 1 to a number that is kept in a file, and answers the new number.
-- ``now``: the monotonic clock.
+- ``now``, ``wall``: the monotonic clock and the wall clock.
 - ``dial ADDRESS``: the answer of a peer over TCP, or the error's name.
 - ``flood ADDRESS N``: sends N datagrams to a peer.
 - ``heard ADDRESS``: the number of datagrams from a peer.
@@ -198,6 +198,7 @@ def watched() -> str:
 COMMANDS: dict[str, Callable[..., str]] = {
     "echo": lambda *words: " ".join(words),
     "count": count,
+    "wall": lambda: str(time.time_ns()),
     "now": lambda: str(time.monotonic_ns()),
     "dial": dial,
     "flood": lambda address, number: flood(address, int(number)),

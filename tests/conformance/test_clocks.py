@@ -1,15 +1,18 @@
-"""Tests the files ``clock.json``, with which the harness skews the clocks of nodes."""
+"""Tests both ways to skew clocks: by the file ``clock.json``, and in the processes."""
 
 from __future__ import annotations
 
 import json
+import time
 
 import pytest
 
 from harness.core.cluster import ClockSkew
-from tests.conformance.conftest import World
+from harness.core.process_clocks import PROCESS_CLOCKS, SkewsProcesses
+from tests.conformance.conftest import World, until
 
 SECOND = 1_000_000_000
+DAY = 86_400 * SECOND
 
 pytestmark = pytest.mark.kernel
 
@@ -45,5 +48,33 @@ def test_a_reader_never_sees_an_incomplete_file(world: World) -> None:
         seen = [int(it) for it in watched.split()]
         assert seen == sorted(seen)
         assert (seen[0], seen[-1]) == (1, 59)
+
+    world.run(body())
+
+
+def test_only_the_processes_of_one_node_are_skewed(world: World) -> None:
+    world.need(PROCESS_CLOCKS)
+    clocks, processes = world.cluster.clocks, world.cluster.processes
+    assert isinstance(clocks, SkewsProcesses)
+
+    async def shows(node: str, days: int) -> bool:
+        return round((int(await world.ask(node, "wall")) - time.time_ns()) / DAY) == days
+
+    async def body() -> None:
+        await clocks.skew_processes("n1", ClockSkew(-DAY))
+        try:
+            await until(lambda: shows("n1", -1))
+            assert await shows("n2", 0)
+            await processes.pause("n1")
+            assert (await processes.state("n1")).state == "stopped"
+            await processes.kill("n1")
+            await world.heal()
+            await until(lambda: shows("n1", -1))
+            await clocks.errors("n1")
+            assert await shows("n1", -1)
+            assert getattr(await clocks.errors("n1"), "wall_ns", None) == -DAY
+        finally:
+            assert await clocks.restore_processes("n1")
+        assert await shows("n1", 0)
 
     world.run(body())

@@ -78,6 +78,7 @@ def test_only_the_unit_is_touched_and_its_logs_arrive(lab: Lab, tmp_path: Path) 
     [
         ("root", "partition,kill,pause", "nft"),
         ("sudoer", "partition,kill,pause", "iptables"),
+        ("sudoer", "clock,kill", "auto"),
         ("root", "slow,loss,duplicate", "auto"),
         ("sudoer", "resources:cpu,restart", "auto"),
         ("root", "partition:clients", "nft"),

@@ -77,11 +77,11 @@ def test_etcd_passes_with_the_least_rights(
     until(lambda: store.pods("app!=store")["other"]["status"]["phase"] == "Running")
     before = others(store)
     assert len(before) == 2 * len(PODS) + 2
-    faults = "--nemesis", "partition,kill:one,pause:one", "--time-limit", "8", "--seed", "1"
+    faults = "--nemesis", "partition,kill:one,pause:one,clock", "--time-limit", "12", "--seed", "1"
     agents = *AGENT, "--agent-namespace", tools.name
     code, output = store.run(tmp_path, *rights, *SERVER, *agents, *faults)
     assert code == ExitCode.VALID, output
-    for kind in ("partition", "kill", "pause"):
+    for kind in ("partition", "kill", "pause", "clock"):
         assert any(f" {kind} " in it and "took effect" in it for it in output.split(" fault "))
     assert others(store) == before
     assert all(store.inside(it).is_clean for it in store.pods().values())

@@ -20,8 +20,10 @@ from harness.agent.helper import Helper
 from harness.agent.servers.processes import Find
 from harness.agent.tools import Refused, ToolFailed
 
-_DOWN_S, _RUNNING_S = 0.005, 0.25
+_DOWN_S, _RUNNING_S = 0.005, 0.5
 """The time between two searches for new processes. The tracer finds children without a search."""
+_POLLS = 20
+"""How often the agent checks between two searches whether the server has ended."""
 
 
 class NodeClock:
@@ -87,13 +89,15 @@ class NodeClock:
     @contextmanager
     def untraced(self) -> Iterator[None]:
         """Interrupts the skew for a block that traces the server itself."""
-        if self._skew:
-            self._ask("end")
+        with suppress(ToolFailed):  # The end of the skew reports it.
+            if self._skew:
+                self._ask("end")
         try:
             yield
         finally:
-            if self._skew:
-                self._ask("begin", self._skew)
+            with suppress(ToolFailed):
+                if self._skew:
+                    self._ask("begin", self._skew)
 
     def close(self) -> None:
         """Waits until the tracer has ended the skew, and has exited."""
@@ -103,13 +107,16 @@ class NodeClock:
             self._tracer = None
 
     async def _follow(self, found: list[machines.Process]) -> None:
+        search_s = 0.0
         with suppress(ToolFailed):  # The end of the skew reports it.
             while True:
-                due = time.monotonic() + _RUNNING_S
-                await asyncio.sleep(_DOWN_S)
-                while found and time.monotonic() < due and machines.start_time(found[0].pid):  # noqa: ASYNC110
-                    await asyncio.sleep(4 * _DOWN_S)
-                if found := self.find():
+                await asyncio.sleep(_DOWN_S + 2 * search_s)  # A machine may have many processes.
+                for _ in range(_POLLS):
+                    if found and machines.start_time(found[0].pid):
+                        await asyncio.sleep(_RUNNING_S / _POLLS)
+                began_s, found = time.thread_time(), self.find()
+                search_s = time.thread_time() - began_s
+                if found:
                     self._ask("attach", [it.pid for it in found])
 
     def _is_paused(self, pid: int) -> bool:

@@ -164,20 +164,24 @@ class Tracer:
         tries = 0
         with suppress(ChildProcessError, *_GONE):
             while process := self._processes.get(pid):
-                if position := ptrace.position(thread):
-                    if not (clear and _is_inside(process, *position, tries)):
-                        return True
-                    tries += 1
-                    stopped, status = os.waitpid(thread, ptrace.ALL_THREADS | os.WNOHANG)
-                    if stopped:
-                        self._handle([(thread, status)])
-                    if thread in self._paused:
-                        return False
-                time.sleep(_POLL_S)
-                ptrace.request(ptrace.INTERRUPT, thread)
-                if time.monotonic() > deadline:
+                position = ptrace.position(thread)
+                if position and not (clear and _is_inside(process, *position, tries)):
+                    return True
+                if time.monotonic() > deadline or (tries and thread in self._paused):
                     return False
+                if position:
+                    tries += 1
+                    self._let_run(thread, tries * _POLL_S)
+                else:
+                    time.sleep(_POLL_S)
         return True
+
+    def _let_run(self, thread: int, seconds: float) -> None:
+        stop = os.waitpid(thread, ptrace.ALL_THREADS | os.WNOHANG)
+        self._handle([stop] if stop[0] else [])
+        time.sleep(seconds)
+        if _state(thread) != "t":  # Otherwise its next run would end before it begins.
+            ptrace.request(ptrace.INTERRUPT, thread)
 
     # -- stops of threads ------------------------------------------------------------------------
 

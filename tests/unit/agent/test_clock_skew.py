@@ -187,18 +187,16 @@ def test_the_program_sees_no_interruption(server: Server) -> None:
     assert server.ask("back") == 1  # the result of epoll_wait
 
 
-@pytest.mark.parametrize("rounds", [10, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("rounds", [3, pytest.param(300, marks=pytest.mark.soak)])
 def test_threads_in_the_functions_never_go_back(server: Server, rounds: int) -> None:
     for _ in range(3):
         server.ask("spin")
-    seen = set()
-    for _ in range(rounds):
+    while rounds:  # On a busy machine, the first attempt to stop all threads may fail.
         server.skew(offset_ns=HOUR, rate=0.01)
         server.clock.reading()
-        seen.add(server.hours())
+        rounds -= server.hours()
         server.clock.end()
         assert (server.hours(), server.ask("back")) == (0, 0)
-    assert 1 in seen
 
 
 def test_a_pause_is_independent_of_the_skew(server: Server) -> None:

@@ -11,12 +11,13 @@ import pytest
 from harness.core.cluster import ClockSkew
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.faults import FaultSpec
+from harness.core.process_clocks import ClockErrors
 from harness.core.protocols import FaultContext, Target
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Record, Value
 from harness.nemesis.clock import Clock, ClockFault
 from harness.nemesis.readings import ProcessReadings, Reading, judge
-from tests.fakes import FakeCluster, FakeTarget, context, run
+from tests.fakes import FakeClocks, FakeCluster, FakeTarget, context, run
 from tests.unit.nemesis.course import Course, course
 
 ORDER = ("n3", "n1", "n2", "n5", "n4")
@@ -409,3 +410,45 @@ def test_skews_are_only_planned_by_name() -> None:
     steps = Clock().plan(random.Random(1), ORDER, 60 * SECOND, "skew")
     faults = [Clock().fault(step.fault) for step in steps]
     assert [len(cast(ClockFault, fault).offsets_ms) for fault in faults] == [5] * len(steps)
+
+
+class ProcessClocks(FakeClocks):
+    """Clocks of servers that know nothing of the harness."""
+
+    is_read = True
+
+    async def skew_processes(self, node: str, skew: ClockSkew) -> None:
+        assert skew.rate * skew.monotonic_rate <= 1
+        await self.skew(node, skew)
+
+    async def restore_processes(self, node: str) -> int:
+        await self.skew(node, ClockSkew())
+        return 1
+
+    async def errors(self, node: str) -> ClockErrors | None:
+        errors = (it(node, 0) - it("right", 0) for it in (self.wall_ns, self.monotonic_ns))
+        return ClockErrors(0, *errors) if self.is_read and node in self.skews else None
+
+
+@pytest.mark.parametrize("flaw", [{}, {"ignores_requests": True}, {"is_read": False}])
+@pytest.mark.parametrize(
+    ("params", "words"),
+    [
+        (OFFSET, "-2.5 s"),
+        (JUMP, "for 700 ms"),
+        (STROBE, "every 120 ms"),
+        (DRIFT, "wall clock ×1.25"),
+        (MONOTONIC | {"monotonic_rate": 2.0}, "monotonic clock ×0.5"),
+    ],
+)
+def test_any_server_must_read_the_planned_time(
+    params: dict[str, Value], words: str, flaw: dict[str, bool]
+) -> None:
+    cluster = FakeCluster()
+    cluster.clocks = ProcessClocks()
+    vars(cluster.clocks).update(flaw)
+    done = skew(params, cluster)
+    assert done.resolved.words.endswith(words)
+    assert done.effect.holds == (not flaw), done.effect.words
+    assert done.undone.figures["processes"]
+    assert cluster.is_whole()
