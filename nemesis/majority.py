@@ -271,7 +271,6 @@ class Unsynced(Family):
     capability = "power"
     letter = "US"
     colour = "disk"
-    alone = True
     injection: type[Fault] = UnsyncedFault
     variants: Mapping[str, Variant] = {
         "followers": Variant("the majority consists of followers", every_second=True),
