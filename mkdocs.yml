@@ -37,6 +37,7 @@ nav:
   - Look up:
       - What works where: features.md
       - Faults: nemeses.md
+      - Acknowledgements and retries: acknowledgements.md
       - Workloads: workloads.md
       - Extending: extending.md
       - New operations: new-operations.md
