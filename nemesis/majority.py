@@ -86,7 +86,7 @@ class MajorityFault(KillFault):
         """Crashes servers, and lets the majority continue. Returns whether it really was held."""
         raise NotImplementedError
 
-    async def release(self, context: FaultContext) -> Proof:
+    async def release(self, context: FaultContext) -> None:
         """Undoes :meth:`hold`."""
         raise NotImplementedError
 
@@ -189,11 +189,11 @@ class MajorityFault(KillFault):
         """Releases the majority, and restarts the servers."""
         try:
             await stop(self.tasks)
-            released = await self.release(context)
+            await self.release(context)
         finally:
             context.release(PAUSED)
             restarted = await super().end(context)
-        return restarted if released.holds else released
+        return restarted
 
 
 class UnsyncedFault(MajorityFault, PowerFault):
@@ -224,10 +224,9 @@ class UnsyncedFault(MajorityFault, PowerFault):
         figures: dict[str, Value] = {HELD_SYNCS: held, "lost_bytes": self.lost_bytes}
         return Proof(lost.holds, f"syncs held: {held}; {lost.words}", figures)
 
-    async def release(self, context: FaultContext) -> Proof:
+    async def release(self, context: FaultContext) -> None:
         context.effects.end(Effect.SYNCS_HELD, self.held)
         await on_all(partial(self._disks(context).hold_syncs, on=False), self.held, "still held")
-        return Proof(True, "syncs work again")
 
 
 class UnreplicatedFault(MajorityFault):
@@ -260,8 +259,17 @@ class UnreplicatedFault(MajorityFault):
         await context.cluster.network.cut(context.id, rest.drops)
         return proof
 
-    async def release(self, context: FaultContext) -> Proof:
-        return await self.partition.end(context)
+    async def release(self, context: FaultContext) -> None:
+        await context.cluster.network.cut(context.id, {})
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Checks the links only after the restart, because a stopped container has none."""
+        restarted = await super().end(context)
+        if not restarted.holds:
+            context.release("cut")
+            return restarted
+        healed = await self.partition.end(context)
+        return restarted if healed.holds else healed
 
 
 class Unsynced(Family):
