@@ -28,6 +28,8 @@ RANKING = (
     ("crash",),
     ("unsynced",),
     ("answers",),
+    ("survivors:witness",),
+    ("rivals",),
     ("pause:leader",),
     ("deposed",),
     ("membership",),
@@ -36,9 +38,10 @@ RANKING = (
     ("unreplicated",),
     ("survivors:witness",),
     ("laggard",),
-    ("disk:flip",),
-    ("rivals",),
+    ("survivors:witness-flip", "disk:flip"),
     ("shuffle",),
+    ("survivors:witness",),
+    ("survivors:witness-flip",),
 )
 """The strongest faults. Each period has the first fault of its line that is possible."""
 FIXED = 5
@@ -124,7 +127,7 @@ def _periods(
     yield from every[:fixed]
     moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.random())
     yield from (period for _, period in moved)
-    again = cycle(strong or every)
+    again = cycle([*strong[fixed - 1 :], *strong[: fixed - 1]] or every)
     while True:
         others = [*_shuffled(rng, names), *(it for it in PAIRS if all(map(allows, it)))]
         for period in rng.sample(others, len(others)):

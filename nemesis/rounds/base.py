@@ -20,6 +20,7 @@ from typing import TypeVar, cast
 from harness.core.cluster import Link, LinkBehaviour, PowerControl, TakesHeldMessages
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import BARE_MAJORITY, Effect, Proof
+from harness.core.operators import lacking
 from harness.core.protocols import (
     FaultContext,
     HasCompaction,
@@ -424,10 +425,10 @@ class Steering(Family):
     latency_ms = (2, 8)
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        blind = (
-            None if isinstance(target, HasLeader) else "add the method leader(self) to its client"
-        )
-        return super().unfit(target, simulated=simulated) or blind
+        unfit = super().unfit(target, simulated=simulated)
+        if unfit or isinstance(target, HasLeader):
+            return unfit
+        return lacking(target, HasLeader) or "add the method leader(self) to its client"
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         return {

@@ -131,12 +131,13 @@ class Survivors(Steering):
     name = "survivors"
     letter = "E"
     injection = SurvivorsFault
-    others = dict.fromkeys(("witness", "witness-power"), WitnessFault)
+    others = dict.fromkeys(("witness", "witness-power", "witness-flip"), WitnessFault)
     latency_ms = (7, 12)
     variants: Mapping[str, Variant] = {
         "cut": Variant("all nodes except a chosen majority are cut off"),
         "kill": Variant("as with cut, and each leader is killed"),
         "witness": Variant("only one node of the next majority has the last writes", by_name=True),
+        "witness-flip": Variant("as with witness, and bits of its data flip", "disk", by_name=True),
         "witness-power": Variant(
             "as with witness, and that node loses its power", "power", by_name=True
         ),

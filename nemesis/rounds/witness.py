@@ -6,14 +6,17 @@ for a node with an old log.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import Literal
 
+from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, NodeStatus
-from harness.nemesis.rounds.base import SteeringFault
-from harness.nemesis.selectors import majority
+from harness.nemesis.disk import DamageFault
+from harness.nemesis.faults import state_of, stop
+from harness.nemesis.intact import leaves_majority
+from harness.nemesis.rounds.base import SteeringFault, compact
+from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import across
 
 
@@ -26,14 +29,18 @@ class WitnessFault(SteeringFault):
     1. The leader and a minority, the *outsiders*, get a long tail that cannot be committed.
     2. The others elect a leader, which acknowledges a few writes.
     3. One of its followers, the *witness*, is left with the outsiders. In most rounds it has just
-       restarted, so that the outsiders time out first.
+       restarted, so that the outsiders time out first. It may have compacted its log before.
     4. These nodes elect a leader, and clients read the last writes.
     """
 
-    how: Literal["witness", "witness-power"]
+    how: Literal["witness", "witness-power", "witness-flip"]
 
     what = "only one node of the next majority has the last writes"
     achieved = "majorities that served with one witness: {witnesses}, restarts: {kills}"
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.damage: DamageFault | None = None
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
         quorum, others = majority(len(self.order)), self.followers(rng, leader.node)
@@ -49,15 +56,51 @@ class WitnessFault(SteeringFault):
             # An even number of nodes needs two witnesses.
             witnesses = [it for it in insiders if it != new.node][: quorum - len(outsiders)]
             rest = [it for it in insiders if it not in witnesses]
-            await self.hold(context, across(outsiders, rest))  # The outsiders learn the term.
+            if rng.random() < 0.5:  # The outsiders learn the term.
+                await self.hold(context, across(outsiders, rest))
+            compacts = rng.random() < 0.3
+            context.burst(new.node, 12 * compacts)
             await self.written(context, (new.node,))
-            await self.hold(context, across([*outsiders, *witnesses], rest))
-        await self._restart(context, rng, witnesses)
+            if compacts:
+                await self.hops(6)
+                await compact(context, witnesses[0])
+            await self.separate(context, rest, outsiders)
+            context.burst(new.node, rng.randint(2, 6))
+        await self._restart(context, rng, witnesses[0])
+        await self.separate(context, rest, [*outsiders, *witnesses])
+        context.seen.read_back(witnesses, 1)
         self.counts["witnesses"] += await self.written(context, [*outsiders, *witnesses])
         await self.hops(4)
+        if self.damage is not None:
+            await self.hold(context, ())
+            await self.damage.prove(context)  # waits until the server has read its data
+            await self._repair(context)
 
-    async def _restart(self, context: FaultContext, rng: Random, nodes: Sequence[str]) -> None:
-        power = self.how == "witness-power"
-        for node in nodes if power or rng.random() < 0.6 else ():
-            await self.kill(context, node, power=power)
-        await self.start(context, nodes)
+    async def _restart(self, context: FaultContext, rng: Random, node: str) -> None:
+        if self.how == "witness-flip" and await self._may_damage(context, node):
+            self.damage = DamageFault(who="one", order=(node,), how="flip")
+            self.killed[node] = None
+            await self.damage.begin(context)
+            self.counts["kills"] += 1
+        elif self.how == "witness-power" or rng.random() < 0.6:
+            await self.kill(context, node, power=self.how == "witness-power")
+            await self.start(context, (node,))
+
+    async def _may_damage(self, context: FaultContext, node: str) -> bool:
+        is_free = await state_of(context, node) == "running" and node not in context.held(DOWN)
+        return is_free and leaves_majority(context, damaged=(node,))
+
+    async def _repair(self, context: FaultContext) -> None:
+        if self.damage is not None:
+            await self.damage.end(context)
+            self.damage = None
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Also repairs the data of a witness that has refused it."""
+        try:
+            await stop(self.tasks)
+            await self._release(context)
+            await self._repair(context)
+        finally:
+            ended = await super().end(context)
+        return ended

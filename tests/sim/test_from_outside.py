@@ -53,6 +53,7 @@ def test_rounds_reach_their_goal_without_terms_and_logs(tmp_path, nemesis, achie
     [
         ("read-before-own-term-commit", "survivors:witness"),
         ("log-not-fsynced", "survivors:witness-power"),
+        ("damage-cut-off", "survivors:witness-flip"),
         ("read-joins-round", "unaware"),
         ("two-changes-at-once", "rivals"),
     ],
