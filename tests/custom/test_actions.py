@@ -131,7 +131,7 @@ def test_wrong_options(options, words):
 @pytest.mark.parametrize(("rejoin", "ways"), [("", {"remove", "race"}), ("{command}", {"replace"})])
 def test_plans_for_netns_have_only_what_the_client_allows(rejoin, ways):
     need("netns")
-    options = {"nemesis": "all", "actions": "rebalance", "time_limit": 2000, "seed": 1}
+    options = {"nemesis": "all", "actions": "rebalance", "time_limit": 600, "seed": 1}
     faults = [it.fault for it in prepare(system(rejoin=rejoin, **options).spec).plan.schedule]
     assert {it.params["how"] for it in faults if it.kind == "membership"} == ways
     assert {it.params["action"] for it in faults if it.kind == "action"} == {"rebalance"}

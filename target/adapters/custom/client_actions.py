@@ -11,6 +11,7 @@ from harness.core.errors import Failed
 from harness.core.operations import Outcome
 from harness.core.operators import MEMBERS, TRANSFER
 from harness.core.protocols import TargetOptions
+from harness.core.values import thaw
 from harness.target.adapters.actions import ABOUT_A_NODE, STANDARD, Actions
 from harness.target.adapters.custom.client_node import Node, node_of
 from harness.target.adapters.custom.program_client import ProgramClient
@@ -77,7 +78,7 @@ class ProgramActions(Actions):
             raise (Failed if done.outcome is Outcome.FAIL else RuntimeError)(done.error)
         if done.value is None:  # A program that does not know the request may treat it as a read.
             raise ValueError('the answer is {"ok": null}, but an action answers {"ok": true}')
-        return _nodes(done.value, cluster) if action == MEMBERS else done.value
+        return _nodes(done.value, cluster) if action == MEMBERS else thaw(done.value)
 
 
 def _has_method(kind: type, name: str, arguments: int) -> bool:
