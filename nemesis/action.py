@@ -9,7 +9,16 @@ from random import Random
 
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.faults import Proof
-from harness.core.operators import ACTION_S, ADD, REMOVE, TRANSFER, Operator, operator_of
+from harness.core.operators import (
+    ACTION_S,
+    ADD,
+    MEMBERS,
+    NAME_LEADER,
+    REMOVE,
+    TRANSFER,
+    Operator,
+    operator_of,
+)
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
 from harness.core.values import Value
 from harness.nemesis.faults import in_state, stop
@@ -104,8 +113,8 @@ class Action(Family):
     def unfit_variant(self, target: Target, variant: str | None) -> str | None:
         if (operator := operator_of(target)) is None:
             return NO_ACTIONS
-        if variant in (REMOVE, ADD, TRANSFER):
-            return f"only the nemeses membership and transfer call {variant}"
+        if variant in (REMOVE, ADD, MEMBERS, TRANSFER, NAME_LEADER):
+            return f"{variant} belongs to the nemeses membership and transfer"
         if variant and variant != ANY:
             return operator.lacks(variant)
         return None if operator.named else "name a method of the client with --actions NAME"

@@ -8,10 +8,17 @@ from typing import Protocol, runtime_checkable
 
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import NodeFailure
-from harness.core.protocols import HasCompaction, HasMembership, HasTransfer, NodeStatus, Target
+from harness.core.protocols import (
+    HasCompaction,
+    HasLeader,
+    HasMembership,
+    HasTransfer,
+    NodeStatus,
+    Target,
+)
 
 REMOVE, ADD, MEMBERS = "remove_member", "add_member", "members"
-TRANSFER, COMPACT = "transfer_leadership", "compact"
+TRANSFER, COMPACT, NAME_LEADER = "transfer_leadership", "compact", "leader"
 
 NEEDS: Mapping[type, tuple[str, ...]] = {
     HasMembership: (REMOVE, ADD),
@@ -72,9 +79,10 @@ def operator_of(target: object) -> Operator | None:
 def lacking(target: object, protocol: type) -> str | None:
     """What to add so that a target has a protocol. None if it has it, or if nothing would help."""
     operator = operator_of(target)
-    if operator is None or protocol not in NEEDS or isinstance(target, protocol):
+    needed = (NAME_LEADER,) if protocol is HasLeader else NEEDS.get(protocol)
+    if operator is None or not needed or isinstance(target, protocol):
         return None
-    return operator.lacks(*NEEDS[protocol])
+    return operator.lacks(*needed)
 
 
 def leader_of(statuses: Mapping[str, NodeStatus]) -> NodeStatus | None:

@@ -15,6 +15,7 @@ from harness.core.operators import (
     ADD,
     COMPACT,
     MEMBERS,
+    NAME_LEADER,
     NEEDS,
     NO_INDEX,
     REMOVE,
@@ -27,7 +28,7 @@ from harness.target.adapters.custom.command_line import ANY_PLACE, expand_rejoin
 from harness.target.adapters.readiness import STATUS_S, running_nodes
 
 ABOUT_A_NODE = (REMOVE, ADD, TRANSFER)
-STANDARD = (*ABOUT_A_NODE, MEMBERS, COMPACT)
+STANDARD = (*ABOUT_A_NODE, MEMBERS, COMPACT, NAME_LEADER)
 QUICK_STATUS_S = 0.2
 """The first time limit for finding the leader. It is short, because a paused node uses it up."""
 

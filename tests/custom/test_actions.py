@@ -10,8 +10,8 @@ import pytest
 
 from harness.core.cluster import ServerSpec
 from harness.core.errors import NodeFailure, UsageError
-from harness.core.operators import OutcomeUnknown, extended
-from harness.core.protocols import Members
+from harness.core.operators import OutcomeUnknown, extended, lacking
+from harness.core.protocols import HasLeader, Members
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
@@ -135,6 +135,11 @@ def test_plans_for_netns_have_only_what_the_client_allows(rejoin, ways):
     faults = [it.fault for it in prepare(system(rejoin=rejoin, **options).spec).plan.schedule]
     assert {it.params["how"] for it in faults if it.kind == "membership"} == ways
     assert {it.params["action"] for it in faults if it.kind == "action"} == {"rebalance"}
+
+
+def test_a_program_can_announce_that_it_names_the_leader():
+    assert "--actions leader" in str(lacking(system(client="node client.js").target, HasLeader))
+    assert isinstance(system(client="node client.js", actions="leader").target, HasLeader)
 
 
 def test_the_command_of_a_node_that_rejoins():

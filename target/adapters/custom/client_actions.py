@@ -9,7 +9,7 @@ from typing import Any
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed
 from harness.core.operations import Outcome
-from harness.core.operators import MEMBERS, TRANSFER
+from harness.core.operators import MEMBERS, NAME_LEADER, TRANSFER
 from harness.core.protocols import TargetOptions
 from harness.core.values import thaw
 from harness.target.adapters.actions import ABOUT_A_NODE, STANDARD, Actions
@@ -30,7 +30,7 @@ class ClassActions(Actions):
         needs_leader = TRANSFER in actions and not is_sql_client(self._kind)
         methods = [
             f"{it}(self{', node' * (it in ABOUT_A_NODE)})"
-            for it in (*actions, *["leader"] * needs_leader)
+            for it in (*actions, *[NAME_LEADER] * needs_leader)
             if not _has_method(self._kind, it, it in ABOUT_A_NODE)
         ]
         if not methods:

@@ -11,6 +11,7 @@ from typing import Any
 from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.errors import UsageError
 from harness.core.operations import BUILT_IN, MISMATCH, Call, Outcome
+from harness.core.operators import NAME_LEADER, TRANSFER
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
 from harness.core.settings import Settings
@@ -132,6 +133,8 @@ class CustomTarget:
             self.gives_positions = hasattr(self._client, "position")
             if hasattr(self._client, "leader"):
                 self.statuses = self._statuses
+        elif {NAME_LEADER, TRANSFER} & {*options.actions}:
+            self.statuses, self._asks_program = self._statuses, False
         self._no_value = NO_VALUE.get(options.workload, ())
         self._leader_calls: dict[str, asyncio.Task[Any]] = {}
         self._leader_programs: dict[tuple[str, str], ProgramClient] = {}
