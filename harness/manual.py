@@ -197,7 +197,7 @@ async def started(spec: RunSpec) -> AsyncIterator[Cluster]:
         homes = Path(folder, "nodes")
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
         async with system.runtime.provision(request) as nodes:
-            await start(nodes, target, spec.ready_timeout_s)
+            await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
             made = Cluster(nodes, target, system.caller, spec.recovery_timeout_s)
             try:
                 yield made

@@ -6,7 +6,6 @@ A kill may hit a paused server, because SIGKILL works on a stopped process too.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 from random import Random
 
@@ -15,7 +14,7 @@ from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Sup
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, Proof
 from harness.core.power import tracker_of
-from harness.core.protocols import Fault, FaultContext, Resolved, Variant
+from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
@@ -105,23 +104,14 @@ class KillFault(ServerFault):
         return Proof(True, f"running again: {' '.join(now)}" if now else "nothing killed", figures)
 
 
-@dataclass(kw_only=True)
 class PowerFault(KillFault):
     """A power loss: servers are killed and lose all data that they had not synced.
 
-    They restart when the fault ends. With ``fresh``, they can also lose what they have written
-    before the cluster first served.
+    They restart when the fault ends.
     """
 
     signal = "power lost"
     lost_bytes = 0
-    fresh: bool = False
-
-    async def begin(self, context: FaultContext) -> Resolved:
-        """Cuts the power of the selected servers."""
-        if self.fresh and (disks := tracker_of(context.cluster)):
-            await disks.end_set_up(fresh=True)
-        return await super().begin(context)
 
     async def hit(self, processes: ProcessControl, node: str) -> None:
         power = required(processes, PowerControl, "these nodes cannot have a power loss")
@@ -134,10 +124,10 @@ class PowerFault(KillFault):
         if (disks := tracker_of(context.cluster)) is None:
             return proof.plus(f"; {size} unsynced bytes lost", lost_bytes=size)
         losses = {node: await disks.last_loss(node) for node in context.cluster.nodes}
-        if all(it is None for it in losses.values()):
+        if not any(it.was_used for it in losses.values()):
             words = "no server has written to its data folder, so nothing could be lost"
             return Proof(False, words, proof.figures)
-        lost = [f"; {node} lost {losses[node]}" for node in self.down if losses[node]]
+        lost = [f"; {it} lost {losses[it].words}" for it in self.down if losses[it].words]
         return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
 
 
@@ -187,13 +177,3 @@ class Power(Kill):
     name = capability = "power"
     letter = "W"
     injection = PowerFault
-    variants: Mapping[str, Variant] = {
-        **WHO,
-        "fresh": Variant("all servers, also with the files of their first start", by_name=True),
-    }
-
-    def draw(self, draft: Draft) -> dict[str, Value]:
-        if draft.variant != "fresh":
-            return super().draw(draft)
-        draft.variant = "all"
-        return {**super().draw(draft), "fresh": True}

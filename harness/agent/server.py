@@ -446,12 +446,12 @@ class Agent:
         return {"lost": self._ask_disk(node, "lose_power")}
 
     def _do_last_loss(self, node: str) -> Answer:
-        return {"words": self._ask_disk(node, "last_loss")}
+        return dict(self._ask_disk(node, "last_loss"))
 
-    def _do_end_set_up(self, fresh: bool) -> None:
+    def _do_end_set_up(self, settled: bool) -> None:
         if self._disks is not None:
             for node in self._disks.mount_points:
-                self._disks.ask(node, "end_set_up", fresh=fresh)
+                self._disks.ask(node, "end_set_up", settled=settled)
 
     def _do_listing(self) -> Answer:
         if self._disks is None:

@@ -26,7 +26,7 @@ GROUPS = {
         *("hosts", "unit", "pid_file", "start_command", "ssh", "kubernetes", "namespace"),
         *("kubectl", "agent_image", "agent_namespace", "yes"),
     ),
-    "Faults": ("intensity", "actions", "rejoin", "data", "branches", "firewall"),
+    "Faults": ("intensity", "settled", "actions", "rejoin", "data", "branches", "firewall"),
     "Clients and load": (
         *("concurrency", "rate", "burst", "operation_timeout_s", "host_network", "seed"),
     ),

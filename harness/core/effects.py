@@ -21,6 +21,8 @@ class Effect(StrEnum):
     """Accompanies ``DOWN`` if the server had time to save its data."""
     POWER_LOST = "power lost"
     """Accompanies ``DOWN`` if data that was not synced may be gone."""
+    FIRST_START_LOST = "first start lost"
+    """Accompanies ``POWER_LOST`` if data from before the cluster first served is gone."""
     RESTARTED = "restarted"
     """The server may have ended and started again, at an unknown time within the span."""
     PAUSED = "paused"

@@ -287,6 +287,9 @@ class RunSpec:
         "--host-network",
         "Run clients in this host's network, where they reach nodes only at node.address().",
     )
+    settled: bool = _named(
+        False, "--settled", "Treat the files of the servers' first start as synced in a power loss."
+    )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(
         0, "--seed", "Decides every random choice. Default: a new one.", least=0, always=True

@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
-from typing import Protocol, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
+
+
+class LostFiles(NamedTuple):
+    """What a power loss has undone.
+
+    Attributes:
+        words: such as ``12 bytes of log``. Empty if nothing was lost.
+        of_first_start: the files that lost data from before the cluster first served, as text.
+        was_used: whether the server has ever changed its disk.
+    """
+
+    words: str
+    of_first_start: str
+    was_used: bool
 
 
 @runtime_checkable
 class TracksFiles(Protocol):
     """A :class:`~harness.core.cluster.DiskControl` that knows who wrote and what was lost."""
 
-    async def end_set_up(self, *, fresh: bool = False) -> None:
-        """Protects everything that was written before the first call from power losses.
+    async def end_set_up(self, *, settled: bool = False) -> None:
+        """Makes the files of start scripts durable, or with ``settled`` all files.
 
-        Call it when all nodes serve. A later call with ``fresh`` limits the protection to the files
-        of start scripts.
+        Call it when all nodes serve for the first time.
         """
 
-    async def last_loss(self, node: str) -> str | None:
-        """What the last power loss has undone, such as ``12 bytes of log``.
-
-        Empty if it has undone nothing. None if the server has never changed its disk.
-        """
+    async def last_loss(self, node: str) -> LostFiles:
+        """What the last power loss of a node has undone."""
 
 
 def tracker_of(cluster: object) -> TracksFiles | None:

@@ -206,7 +206,9 @@ async def conduct(
         in_control(cluster),
         releasing(cluster, target),
     ):
-        await start(cluster, target, plan.spec.ready_timeout_s, journal.note)
+        await start(
+            cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled
+        )
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
         settings = await ask_settings(target, cluster, simulated=not style.real_time)
@@ -322,7 +324,12 @@ def _capabilities(run: PreparedRun) -> Iterator[str]:
 
 
 async def start(
-    cluster: Cluster, target: Target, limit_s: float, note: Callable[[str], None] = lambda _: None
+    cluster: Cluster,
+    target: Target,
+    limit_s: float,
+    note: Callable[[str], None] = lambda _: None,
+    *,
+    settled: bool = False,
 ) -> None:
     """Starts every server, and returns when all of them serve. ``note`` gets hints meanwhile.
 
@@ -343,7 +350,7 @@ async def start(
         await await_ready(cluster, target, limit_s, note)
         watch.cancel()
     if disks := tracker_of(cluster):
-        await disks.end_set_up()
+        await disks.end_set_up(settled=settled)
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):
         # A server that a fault has killed no longer shows how it reaches the others.
         with suppress(HarnessError):  # A run without faults of links may have no firewall.

@@ -61,8 +61,11 @@ class Recorder:
         self._log.spans += [EffectSpan(it, (node,), (), at_ns) for it in BEGINS.get(name, ())]
         if name == "power_off" and (disks := tracker_of(self.cluster)):
             place = len(self._log.spans) - 1
-            lost = await disks.last_loss(node) or ""
-            self._log.spans[place] = replace(self._log.spans[place], detail=lost)
+            lost = await disks.last_loss(node)
+            self._log.spans[place] = replace(self._log.spans[place], detail=lost.words)
+            if files := lost.of_first_start:
+                kind = Effect.FIRST_START_LOST
+                self._log.spans.append(EffectSpan(kind, (node,), (), at_ns, detail=files))
         return result
 
     async def _cut(

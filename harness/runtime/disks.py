@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.core.cluster import DiskCounts, DiskTrouble
 from harness.core.errors import EnvironmentFailure
+from harness.core.power import LostFiles
 from harness.runtime.transport import ANSWER_S, Agent
 
 DATA = "data"
@@ -56,12 +57,12 @@ class Disks:
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)
 
-    async def end_set_up(self, *, fresh: bool = False) -> None:
-        await self._agent.request("end_set_up", fresh=fresh)
+    async def end_set_up(self, *, settled: bool = False) -> None:
+        await self._agent.request("end_set_up", settled=settled)
 
-    async def last_loss(self, node: str) -> str | None:
-        words: str | None = (await self._agent.request("last_loss", node=node))["words"]
-        return words
+    async def last_loss(self, node: str) -> LostFiles:
+        answer = await self._agent.request("last_loss", node=node)
+        return LostFiles(*(answer[it] for it in LostFiles._fields))
 
 
 async def mount(agent: Agent, inside: Mapping[str, str]) -> str:

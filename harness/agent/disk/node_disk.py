@@ -11,7 +11,7 @@ from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.tree import Inode, Loss, Tree
 
-_NAMED = 3
+_NAMED = 4
 """The description of a power loss names at most this many files, and as many other changes."""
 _DRAWS = 1000
 
@@ -28,11 +28,11 @@ class NodeDisk(Device):
         self.tree = Tree(rng)
         self.set_up: SetUp | None = SetUp()
         self._synced: Inode | None = None
-        self._loss = Loss({}, [])
+        self._loss = Loss({}, {}, [])
         self._filled = 0
         """The moment at which the disk had its initial content."""
-        self._protected = 0
-        """A power loss undoes nothing up to this moment."""
+        self._served = 0
+        """The moment at which the cluster first served."""
         self._size_before_damage = 0
 
     def listing(self) -> list[tuple[str, int]]:
@@ -46,17 +46,15 @@ class NodeDisk(Device):
         for file in self.tree.files().values():
             file.is_original = True
 
-    def end_set_up(self, *, fresh: bool = False) -> None:
+    def end_set_up(self, *, settled: bool = False) -> None:
         """See :meth:`harness.core.power.TracksFiles.end_set_up`."""
-        if self.set_up:
-            self._protected = self.tree.moment
-            for file in self.set_up.of_scripts():
-                self.tree.sync(file, self.tree.moment)
-                file.is_original = True
-            self.tree.sync(self.tree.root, self.tree.moment)
-        self.set_up = None
-        if fresh:
-            self._protected = 0
+        for file in self.set_up.of_scripts() if self.set_up else ():
+            self.tree.sync(file, self.tree.moment)
+            file.is_original = True
+        self.tree.sync(self.tree.root, self.tree.moment)
+        self.set_up, self._served = None, self.tree.moment
+        if settled:
+            self.tree.sync_all()
 
     def begin_sync(self, inode: Inode) -> bool:
         """Returns False if the sync has lost the file's data instead of saving it.
@@ -76,22 +74,19 @@ class NodeDisk(Device):
 
     def lose_power(self) -> int:
         """Simulates a power loss. Returns the number of lost bytes."""
-        self.tree.sync_all(self._protected)
         self._loss = self.tree.lose_power()
         return sum(self._loss.written.values())
 
-    def last_loss(self) -> str | None:
-        """See :meth:`harness.core.power.TracksFiles.last_loss`."""
-        if self.tree.moment == self._filled:
-            return None
+    def last_loss(self) -> dict[str, object]:
+        """The fields of :class:`harness.core.power.LostFiles`."""
         written = sorted(self._loss.written.items(), key=lambda it: -it[1])
         files = [f"{_count(size, 'byte')} of {path}" for path, size in written]
-        changes = list(dict.fromkeys(self._loss.changes))
-        parts = [*changes[:_NAMED], *files[:_NAMED]]
-        if rest := len(changes) + len(files) - len(parts):
-            parts.append(_count(rest, "more change"))
-        words = " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
-        return words.encode(errors="replace").decode()
+        early = [path for path, moment in self._loss.oldest.items() if moment <= self._served]
+        return {
+            "words": _listed("change", [*dict.fromkeys(self._loss.changes)], files),
+            "of_first_start": _listed("file", sorted(early)),
+            "was_used": self.tree.moment > self._filled,
+        }
 
     def wipe(self, keep: Collection[str] = ()) -> int:
         """Removes everything but the folders at the paths in ``keep``. Returns the bytes."""
@@ -140,6 +135,15 @@ class NodeDisk(Device):
 def _without_padding(content: Content) -> bytes:
     blocks = content.used_blocks()
     return content.read(0, blocks[-1] + BLOCK).rstrip(b"\0") if blocks else b""
+
+
+def _listed(noun: str, *groups: list[str]) -> str:
+    """Names the first items of each group, and counts the others."""
+    parts = [it for group in groups for it in group[:_NAMED]]
+    if rest := sum(map(len, groups)) - len(parts):
+        parts.append(_count(rest, f"more {noun}"))
+    words = " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
+    return words.encode(errors="replace").decode()
 
 
 def _count(number: int, noun: str) -> str:

@@ -15,7 +15,7 @@ import itertools
 import random
 import stat
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -81,14 +81,14 @@ class Inode:
         self.changed_ns = time.time_ns()
         return old
 
-    def undo_writes(self, after: int) -> int:
-        """Undoes the unsynced writes after a moment. Returns the number of their bytes."""
-        lost = 0
+    def undo_writes(self, after: int) -> list[Write]:
+        """Undoes the unsynced writes after a moment, and returns them, the newest first."""
+        lost = []
         while self.unsynced and self.unsynced[-1].moment > after:
             write = self.unsynced.pop()
             self.content.write(write.at, write.old)
             self.content.resize(write.old_size)
-            lost += write.size
+            lost.append(write)
         return lost
 
 
@@ -102,9 +102,16 @@ class Change(NamedTuple):
 
 
 class Loss(NamedTuple):
-    """What a power loss has undone: bytes by path, and other changes in their original order."""
+    """What a power loss has undone.
+
+    Attributes:
+        written: path → the number of lost bytes.
+        oldest: path → the moment of the oldest lost write.
+        changes: the other changes, in their original order.
+    """
 
     written: dict[str, int]
+    oldest: dict[str, int]
     changes: list[str]
 
 
@@ -207,16 +214,16 @@ class Tree:
         if not file.unsynced:
             self._dirty.pop(file, None)
 
-    def sync_all(self, until: int | None = None) -> None:
-        """Makes everything durable, or everything up to a moment."""
+    def sync_all(self) -> None:
+        """Makes everything durable."""
         for inode in (self.root, *self._dirty):
-            self.sync(inode, self.moment if until is None else until)
+            self.sync(inode, self.moment)
 
     def lose_power(self) -> Loss:
         """Undoes changes that are not durable. What is left is durable."""
         kept = 0 if self._rng.random() < WORST else self._rng.randint(0, len(self._journal))
         self._journal, undone = self._journal[:kept], self._journal[kept:]
-        lost: Counter[Inode] = Counter()
+        lost: defaultdict[Inode, list[Write]] = defaultdict(list)
         for change in reversed(undone):
             if change.resized:
                 lost[change.resized] += change.resized.undo_writes(change.moment)
@@ -225,14 +232,16 @@ class Tree:
         for file in tuple(self._dirty):
             lost[file] += file.undo_writes(undone[0].moment if undone else self.moment)
             lost[file] += self.lose_writes(file)
-        written: Counter[str] = Counter()
+        loss = Loss({}, {}, [it.words for it in undone])
         paths = {file: path for path, file in self.files().items()}
-        for file, size in lost.items():
-            written[paths.get(file, file.path)] += size
-        return Loss(dict(+written), [it.words for it in undone])
+        for file, writes in lost.items():
+            if writes and file in paths:
+                loss.written[paths[file]] = sum(it.size for it in writes)
+                loss.oldest[paths[file]] = writes[-1].moment
+        return loss
 
-    def lose_writes(self, file: Inode) -> int:
-        """Undoes the newest unsynced writes of a file. Returns the number of their bytes."""
+    def lose_writes(self, file: Inode) -> list[Write]:
+        """Undoes the newest unsynced writes of a file, and returns them, the newest first."""
         self.sync(self.root, self.moment)
         size = file.content.size
         if self._rng.random() < WORST:

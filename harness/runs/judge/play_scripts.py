@@ -105,7 +105,7 @@ async def _database(run: PreparedRun, folder: Path) -> AsyncIterator[tuple[SqlTa
             try:
                 async with releasing(cluster, target if is_new else None):
                     if is_new:
-                        await start(cluster, target, spec.ready_timeout_s)
+                        await start(cluster, target, spec.ready_timeout_s, settled=spec.settled)
                     yield target, cluster
             finally:
                 await stop_servers(cluster, target)

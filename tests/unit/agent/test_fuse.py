@@ -97,7 +97,7 @@ while disks.ask("n1", "may_miss_sync"):
 disks.ask("n1", "settle_all")
 subprocess.run("echo 1 >myid", shell=True)
 Path("node-id").write_text("1")
-disks.ask("n1", "end_set_up", fresh=True)
+disks.ask("n1", "end_set_up")
 assert all("node-id" in disks.ask("n1", "damage", how="flip") for _ in range(20))
 disks.ask("n1", "lose_power")
 assert Path("myid").read_text() == "1\\n"

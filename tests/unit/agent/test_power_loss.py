@@ -142,7 +142,11 @@ class PowerLosses(RuleBasedStateMachine):
             for cut in range(max(self.synced.values(), default=0), len(self.states))
         )
         assert loss.changes or left.names == before.names
-        assert loss.changes or loss.written or left == before
+        assert (
+            loss.changes
+            or loss.written
+            or all(left.data[it] == before.data[it] for it in self.files if it.links)
+        )
         self.restart()
 
     @invariant()
@@ -184,12 +188,12 @@ def test_a_loss_names_its_files():
     disk = NodeDisk(random.Random(1))
     log = create(tree := disk.tree, "log")
     disk.settle_all()
-    assert disk.last_loss() is None
+    assert not disk.last_loss()["was_used"]
     tree.rename(tree.root, "log", tree.root, "old")
     tree.write(log, 0, b"x" * 5000)
     assert disk.lose_power() == 5000
-    assert disk.last_loss() == "the rename of log to old and 5,000 bytes of log"
-    assert (disk.lose_power(), disk.last_loss()) == (0, "")
+    assert disk.last_loss()["words"] == "the rename of log to old and 5,000 bytes of log"
+    assert (disk.lose_power(), disk.last_loss()["words"]) == (0, "")
 
 
 @pytest.mark.parametrize("how", ["flip", "misdirect", "truncate", "torn"])
@@ -210,12 +214,11 @@ def test_damage_avoids_padding_and_initial_content(how):
         assert (content(log), content(config)) == (sound, b"x" * 9000)
 
 
-@pytest.mark.parametrize(("fresh", "left"), [(False, b"id"), (True, b"")])
-def test_the_files_of_the_first_start_are_lost_only_on_request(fresh, left):
+@pytest.mark.parametrize(("settled", "left", "named"), [(True, b"id", ""), (False, b"", "me")])
+def test_the_files_of_the_first_start(settled, left, named):
     disk = NodeDisk(random.Random(3))
-    file = create(disk.tree, "identity", b"id")
-    disk.end_set_up()
+    file = create(disk.tree, "me", b"id")
+    disk.end_set_up(settled=settled)
     disk.tree.write(file, 2, b"later")
-    disk.end_set_up(fresh=fresh)
     disk.lose_power()
-    assert content(file) == left
+    assert (content(file), disk.last_loss()["of_first_start"]) == (left, named)

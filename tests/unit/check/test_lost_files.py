@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.core import findings
 from harness.core.faults import Effect, EffectSpan
 from harness.core.operations import Call, History
 from harness.core.verdict import Anomaly, CheckResult, Verdict
@@ -46,3 +47,14 @@ def test_the_nearest_power_loss_is_named(about, files):
     result = CheckResult("set", Verdict.INVALID if found else Verdict.VALID, "", found)
     text = " ".join(remarks(record, [result]))
     assert [lost for *_, lost in LOSSES if lost and lost in text] == files
+
+
+@pytest.mark.parametrize("kind", [findings.DOES_NOT_START_AGAIN, "lost element"])
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_a_server_that_misses_its_first_files_gets_a_hint(kind, node):
+    kinds = Effect.POWER_LOST, Effect.FIRST_START_LOST
+    effects = tuple(EffectSpan(it, ("n1",), detail="id") for it in kinds)
+    record = replace(valid(), faults=(replace(fault("W1", "power", 0, 1, ""), effects=effects),))
+    result = CheckResult("liveness", Verdict.INVALID, "", (Anomaly(kind, "", nodes=(node,)),))
+    fits = (kind, node) == (findings.DOES_NOT_START_AGAIN, "n1")
+    assert ("--settled" in " ".join(remarks(record, [result]))) == fits
