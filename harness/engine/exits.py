@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.last_words import crash_line, is_by_design, lines_since, quoted, telling_line
+from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.units import SECOND, show_ms
@@ -129,7 +130,20 @@ class Exits:
         if any(node in it for it in claims.of(MAY_EXIT_LATER).by_fault.values()):
             return True
         faults = (it for it, nodes in claims.of(MAY_EXIT).by_fault.items() if node in nodes)
-        return any(self._is_recent(it, late_ns) for it in faults)
+        return any(self._is_recent(it, late_ns) or self._still_fails(node, it) for it in faults)
+
+    def _still_fails(self, node: str, fault: str) -> bool:
+        """Whether a real server has served nothing since a recent fault ended.
+
+        A server may need long to shut down after an error, for example if it waits for its workers.
+        """
+        if self.exact or not self._is_recent(fault, AFTERMATH_NS):
+            return False
+        ended_ns = self.injector.records[fault.partition(".")[0]].ended_ns or 0
+        return not any(
+            it.node == node and it.outcome is Outcome.OK and it.start > ended_ns
+            for it in reversed(self.injector.journal.operations)
+        )
 
     def _is_recent(self, fault: str, within_ns: int) -> bool:
         # A part of a fault has an id such as U1.2. A fault that is beginning has no record yet.
