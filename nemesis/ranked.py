@@ -45,7 +45,7 @@ RANKING = (
 )
 """The strongest faults. Each period has the first fault of its line that is possible."""
 FIXED = 5
-"""How many periods keep their place. The seed moves the others, so that a series tries them all."""
+"""How many periods keep their place. The seed moves the others, so that a series tries more."""
 
 MILD = frozenset(("slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"))
 """Nemeses that a system rarely notices alone, mostly because TCP hides them. They share periods."""
@@ -125,7 +125,7 @@ def _periods(
     every = [*strong, *_shuffled(rng, [it for it in names if it not in had_turn])]
     fixed = len(named) + FIXED
     yield from every[:fixed]
-    moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.random())
+    moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.uniform(0.25, 1))
     yield from (period for _, period in moved)
     again = cycle([*strong[fixed - 1 :], *strong[: fixed - 1]] or every)
     while True:

@@ -17,7 +17,13 @@ from math import inf
 from random import Random
 from typing import TypeVar, cast
 
-from harness.core.cluster import Link, LinkBehaviour, PowerControl, TakesHeldMessages
+from harness.core.cluster import (
+    Link,
+    LinkBehaviour,
+    PowerControl,
+    SeesConnections,
+    TakesHeldMessages,
+)
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import BARE_MAJORITY, Effect, Proof
 from harness.core.operators import lacking
@@ -41,6 +47,7 @@ from harness.nemesis.faults import (
     REFUSED,
     Ms,
     having,
+    in_state,
     let_go,
     required,
     state_of,
@@ -70,6 +77,8 @@ MAJORITY_S = 7.0
 """How long a round waits for a healthy majority. The availability check allows less time."""
 LONG_S = 1.0
 """Shorter periods with a bare majority are not recorded."""
+START_S = 8.0
+"""How long the rounds of a fault wait for real servers to start, in total."""
 READ_BACK = 4
 """How many of the last changed keys clients read at every node after a round."""
 
@@ -158,12 +167,15 @@ class RoundsFault(CrashRiskFault):
         """What happened in the rounds, for the proof."""
         self.down: list[str] = []
         self.killed: dict[str, None] = {}
+        self.starting: set[str] = set()
+        """The killed servers that are not known to listen again."""
 
     def take_down(self, context: FaultContext, node: str) -> None:
         """Notes that this fault kills a server, and has to restart it."""
         context.take(DOWN, (node,))
         self.down.append(node)
         self.killed[node] = None
+        self.starting.add(node)
         self.counts["kills"] += 1
 
     async def kill(self, context: FaultContext, node: str, *, power: bool = False) -> bool:
@@ -220,7 +232,7 @@ class SteeringFault(RoundsFault):
         super().__post_init__()
         self.links = between(self.order, self.order)
         self.held: frozenset[Link] = frozenset()
-        self._work_s = 0.0
+        self._work_s, self._start_s = 0.0, START_S
         self._deadline = inf
         """When the last round stops waiting for the system."""
         self._periods: list[tuple[int, int, list[str]]] = []
@@ -316,11 +328,29 @@ class SteeringFault(RoundsFault):
         """Waits as long as this number of messages take, if each is the answer to the last one."""
         await asyncio.sleep(number * (self.latency_ms + 1) / 1000 + number * self._work_s)
 
+    async def started(self, context: FaultContext) -> None:
+        """Waits until restarted real servers listen, which can take longer than any election."""
+        network, loop = context.cluster.network, asyncio.get_running_loop()
+        if not (self.starting and context.seen.sets_pace and isinstance(network, SeesConnections)):
+            return
+
+        async def silent() -> list[str]:
+            running = await in_state(context, sorted(self.starting), "running")
+            return [it for it in running if not await network.listening(it)]
+
+        began = loop.time()
+        with suppress(*REFUSED):
+            await until(silent, self._start_s, none=True)
+        self._start_s -= loop.time() - began
+        self._deadline += loop.time() - began
+        self.starting.intersection_update(self.down)
+
     async def written(self, context: FaultContext, nodes: Collection[str]) -> bool:
         """Waits until one of the nodes acknowledges a new write. Returns whether one did.
 
         Then clients read the last writes at all nodes, which shows old and lost data.
         """
+        await self.started(context)
         done = await await_system(context, writes_again(context, nodes), patience_s(context), 0.005)
         context.seen.read_back(self.order, READ_BACK)
         return done
@@ -358,6 +388,7 @@ class SteeringFault(RoundsFault):
 
         All links between these nodes must work. The check ``availability`` judges this time.
         """
+        await self.started(context)
         loop, limit_s = asyncio.get_running_loop(), patience_s(context, MAJORITY_S)
         since = loop.time()
         answer = await await_system(context, done, limit_s, 2 * POLL_S)
@@ -395,12 +426,16 @@ class SteeringFault(RoundsFault):
         rounds = f"{self.counts['rounds']} round{'s' * (self.counts['rounds'] != 1)}"
         return Proof(True, f"{held} packets held in {rounds}; {self.outcome()}", figures)
 
-    async def end(self, context: FaultContext) -> Proof:
-        """Releases all links and restarts killed servers. Checks that probes pass."""
+    async def stop_rounds(self, context: FaultContext) -> None:
+        """Cancels the current round, and releases all links."""
         try:
             await stop(self.tasks)
         finally:
             await self._release(context)
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Releases all links and restarts killed servers. Checks that probes pass."""
+        await self.stop_rounds(context)
         restarted = await self.restart(context, "probes pass all links", self.killed)
         blocked = self.links
 

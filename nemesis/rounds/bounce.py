@@ -55,6 +55,7 @@ class BounceFault(SteeringFault):
             late = self.take(context, answers)
             await self.hold(context, ())
             await self.start(context, (node,))
+            await self.started(context)
             is_back = partial(follows, context, node, leader.node)
             if not await until(is_back, patience_s(context, ELECTION_S / 2), POLL_S):
                 return

@@ -96,6 +96,7 @@ class LaggardFault(SteeringFault):
             else:
                 await self._lose_answers(context, rng, node, leader.node)
             await self.start(context, (node,))
+            await self.started(context)
             await until(lambda: serving(context, (node,)), patience_s(context, START_S), POLL_S)
         away = others[majority(len(self.order)) - 2 :]
         await self._depend_on(context, node, second if rng.random() < ALL_SHARE else away)

@@ -203,6 +203,13 @@ class RivalsFault(SteeringFault):
     async def end(self, context: FaultContext) -> Proof:
         """Releases all links, restarts killed servers, and makes all nodes voters again."""
         try:
+            if self.changed and context.seen.sets_pace:
+                # A restarted server that is no member knows no leader, and so seems not to serve.
+                await self.stop_rounds(context)
+                await self.start(context, self.order)
+                voting = await all_vote(context)
+                released = await super().end(context)
+                return released if voting.holds and not released.holds else voting
             released = await super().end(context)
             if not self.changed:
                 return released

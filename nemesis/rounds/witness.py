@@ -13,7 +13,7 @@ from typing import Literal
 from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, NodeStatus
 from harness.nemesis.disk import DamageFault
-from harness.nemesis.faults import state_of, stop
+from harness.nemesis.faults import state_of
 from harness.nemesis.intact import leaves_majority
 from harness.nemesis.rounds.base import SteeringFault, compact
 from harness.nemesis.selectors import DOWN, majority
@@ -68,8 +68,10 @@ class WitnessFault(SteeringFault):
             context.burst(new.node, rng.randint(2, 6))
         await self._restart(context, rng, witnesses[0])
         await self.separate(context, rest, [*outsiders, *witnesses])
+        await self.started(context)
         context.seen.read_back(witnesses, 1)
-        self.counts["witnesses"] += await self.written(context, [*outsiders, *witnesses])
+        if await state_of(context, witnesses[0]) == "running":
+            self.counts["witnesses"] += await self.written(context, [*outsiders, *witnesses])
         await self.hops(4)
         if self.damage is not None:
             await self.hold(context, ())
@@ -80,6 +82,7 @@ class WitnessFault(SteeringFault):
         if self.how == "witness-flip" and await self._may_damage(context, node):
             self.damage = DamageFault(who="one", order=(node,), how="flip")
             self.killed[node] = None
+            self.starting.add(node)
             await self.damage.begin(context)
             self.counts["kills"] += 1
         elif self.how == "witness-power" or rng.random() < 0.6:
@@ -98,8 +101,7 @@ class WitnessFault(SteeringFault):
     async def end(self, context: FaultContext) -> Proof:
         """Also repairs the data of a witness that has refused it."""
         try:
-            await stop(self.tasks)
-            await self._release(context)
+            await self.stop_rounds(context)
             await self._repair(context)
         finally:
             ended = await super().end(context)
