@@ -218,8 +218,6 @@ def main(descriptors: Sequence[int]) -> None:
     # not be the one, so it leaves the namespace in which the disks will be mounted.
     linux.unshare(linux.CLONE_NEWNS)
     linux.mount("none", "/", "none", linux.MS_REC | linux.MS_PRIVATE)
-    with suppress(PermissionError):
-        os.nice(-10)  # Like the kernel's file systems, it should not wait behind busy servers.
     agent, *connections = descriptors
     timers = Timers()
     mounts = [Mount(connection, timers) for connection in connections]
