@@ -72,7 +72,7 @@ def cluster():
 
 @pytest.mark.parametrize("kind", [Shop, Sql])
 def test_a_class_is_called_at_the_leader_that_most_nodes_name(kind, cluster, monkeypatch):
-    monkeypatch.setattr("harness.target.adapters.actions.QUICK_STATUS_S", 60)
+    monkeypatch.setattr("harness.target.adapters.custom.actions.QUICK_STATUS_S", 60)
     monkeypatch.setattr(Admin, "calls", [])
     target = system(client=kind).target
     asyncio.run(target.remove_member(cluster, "n3", 60))

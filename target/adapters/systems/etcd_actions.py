@@ -10,7 +10,7 @@ from harness.core.cluster import Cluster
 from harness.core.errors import Failed
 from harness.core.operators import ADD, COMMAND, COMPACT, MEMBERS, REMOVE
 from harness.core.protocols import TargetOptions
-from harness.target.adapters.actions import STANDARD, Actions
+from harness.target.adapters.custom.actions import STANDARD, Actions
 from harness.target.adapters.http import HttpClient, NotSent
 from harness.target.adapters.systems.etcd_store import CLIENT_PORT, EtcdStore, base64_text
 from harness.target.adapters.systems.versioned import Refused

@@ -16,7 +16,7 @@ from harness.core.faults import FaultSpec
 from harness.core.operators import ACTION_S, ADD, COMPACT, MEMBERS, REMOVE, TRANSFER
 from harness.core.protocols import NodeStatus, TargetOptions
 from harness.runs.plan import plugins
-from harness.target.adapters.actions import Actions
+from harness.target.adapters.custom.actions import Actions
 from tests.fakes import FakeCluster, context, run
 
 NODES = ("n1", "n2", "n3")
