@@ -61,5 +61,5 @@ def watch_words(faults: Iterable[FaultRecord]) -> Iterator[str]:
         )
         words = f"{total} ({', '.join(by_fault)})."
         if early and not any(it.took_over for it in early):
-            words += " No failover followed, which might have lost such writes."
+            words += " No failover followed in time."
         yield words[0].upper() + words[1:]
