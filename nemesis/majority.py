@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from itertools import cycle
 from typing import Literal
 
-from harness.core.cluster import HoldsSyncs
+from harness.core.cluster import CountsTraffic, HoldsSyncs
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
 from harness.core.operations import Call, Operation, Outcome
@@ -25,6 +26,7 @@ from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.nemesis.disk import disks_of
 from harness.nemesis.faults import (
+    REFUSED,
     having,
     in_state,
     let_go,
@@ -53,6 +55,8 @@ GAPS_S = (0.02, 0.03, 0.05, 0.1, 0.3, 0.7)
 """The times between additional writes. Most are early, because a leader may soon step down."""
 TAKEOVER_S, SHORT_TAKEOVER_S = 20.0, 4.0
 """How long the majority has to take over, if it may lack acknowledged writes, and otherwise."""
+MEANWHILE_S = 0.08
+TRAFFIC_S = 0.3
 READ_KEYS = 20
 
 
@@ -92,7 +96,10 @@ class MajorityFault(KillFault):
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Reserves all servers, and holds the majority. A background task does the rest."""
-        times = patience()
+        times, network = patience(), context.cluster.network
+        if not (context.led or context.traffic) and isinstance(network, CountsTraffic):
+            with suppress(*REFUSED):  # The packets only improve the guess of the leader.
+                context = replace(context, traffic=await network.traffic(TRAFFIC_S))
 
         async def leader_of_all() -> str | None:
             leader = await context.leader(next(times))
@@ -107,7 +114,11 @@ class MajorityFault(KillFault):
             context.take(claim, self.order)
         order = leader_first(self.order, leader)
         self.divide(order if self.how == "followers" else order[::-1])
-        await self.hold(context)
+        writing = asyncio.create_task(self._write_meanwhile(context, leader))
+        try:
+            await self.hold(context)
+        finally:
+            await stop([writing])
         self.tasks.append(asyncio.create_task(self._run(context, leader)))
         words = f"{' '.join(self.held)} {self.what}"
         return Resolved(
@@ -115,6 +126,12 @@ class MajorityFault(KillFault):
             {"how": self.how, "nodes": self.order, "held": self.held},
             effects=having(self.order, Effect.INTERRUPTED),
         )
+
+    async def _write_meanwhile(self, context: FaultContext, leader: str) -> None:
+        """On a busy machine, the leader may step down before :meth:`hold` has returned."""
+        for node in cycle((leader,) if context.led else self.order):
+            context.seen.write(node)
+            await asyncio.sleep(MEANWHILE_S)
 
     def divide(self, order: tuple[str, ...]) -> None:
         """Makes the last nodes the majority."""
