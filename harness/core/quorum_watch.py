@@ -47,8 +47,8 @@ def watches(faults: Iterable[FaultRecord]) -> Iterator[tuple[FaultRecord, Quorum
             yield fault, QuorumWatch(**{it: figures[it] for it in names})
 
 
-def watch_words(faults: Iterable[FaultRecord]) -> Iterator[str]:
-    """A remark for each condition under which faults watched the writes."""
+def watch_words(faults: Iterable[FaultRecord], *, broken: bool = False) -> Iterator[str]:
+    """A remark for each condition of watched writes. ``broken`` means a violation."""
     alike: defaultdict[str, dict[str, QuorumWatch]] = defaultdict(dict)
     for fault, watch in watches(faults):
         alike[watch.condition][fault.id] = watch
@@ -62,4 +62,6 @@ def watch_words(faults: Iterable[FaultRecord]) -> Iterator[str]:
         words = f"{total} ({', '.join(by_fault)})."
         if early and not any(it.took_over for it in early):
             words += " No failover followed in time."
+        if broken and not early:
+            words += " Writes that began during the injection are not counted."
         yield words[0].upper() + words[1:]

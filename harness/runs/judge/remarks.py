@@ -26,7 +26,8 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
     logged = [*_panics(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
-    return tuple(dict.fromkeys(filter(None, (*watch_words(record.faults), *found, *logged))))
+    watched = watch_words(record.faults, broken=bool(anomalies))
+    return tuple(dict.fromkeys(filter(None, (*watched, *found, *logged))))
 
 
 def _panics(record: RunRecord) -> Iterator[str]:
