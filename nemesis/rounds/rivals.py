@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from random import Random
 
+from harness.core import operators
 from harness.core.cluster import Cluster
 from harness.core.faults import Proof
 from harness.core.protocols import (
@@ -32,6 +33,7 @@ from harness.nemesis.membership import (
     try_all_vote,
     why_unfit,
 )
+from harness.nemesis.rejoin import member_operator
 from harness.nemesis.rounds.base import (
     POLL_S,
     STEERING,
@@ -181,7 +183,7 @@ class RivalsFault(SteeringFault):
     ) -> None:
         """Asks the leader for one or two changes, without waiting for their commit."""
         remove, round_trip_s = membership_of(context).remove_member, self.latency_ms / 400
-        for node in away[: rng.randint(1, 2)]:
+        for node in away[: 2 if context.seen.sets_pace else rng.randint(1, 2)]:
             with suppress(*REFUSED):
                 await remove(context.cluster, node, round_trip_s)
             self.counts["requests"] += 1
@@ -234,4 +236,7 @@ class Rivals(Steering):
     }
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:
-        return super().unfit(target, simulated=simulated) or why_unfit(target, "race")
+        # Most changes of a round have an unknown outcome, so only the system knows its members.
+        operator = member_operator(target)
+        unknown = operator.lacks(operators.MEMBERS) if operator else None
+        return super().unfit(target, simulated=simulated) or why_unfit(target, "race") or unknown

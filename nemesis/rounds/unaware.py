@@ -49,7 +49,7 @@ class UnawareFault(SteeringFault):
     achieved = "leaders that had not noticed their successor: {unaware}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
-        if rng.random() < 0.1:
+        if rng.random() < 0.1 and not context.seen.sets_pace:  # Only availability judges this.
             if rng.random() < 0.5:
                 await self._fail_to_transfer(context, rng, leader)
             await self.hold(context, between(self.order, (leader.node,)))

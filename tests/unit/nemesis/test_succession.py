@@ -11,7 +11,7 @@ NODES = ("a", "b", "c", "d", "e")
 @given(st.lists(st.tuples(st.permutations(NODES), st.sets(st.sampled_from(NODES)))))
 def test_the_last_winner_is_ahead_of_all_old_leaders(elections):
     """Three nodes take part in each election. The others keep their opinion, or do not answer."""
-    succession, named = Succession(), {}
+    succession, named = Succession(), dict[str, str]()
     for (winner, *others), silent in elections:
         named |= dict.fromkeys([winner, *others[:2]], winner)
         away = silent.intersection(others[2:])
