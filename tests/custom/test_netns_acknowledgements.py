@@ -22,6 +22,8 @@ SCRIPT = Path(__file__).parents[2] / "benchmarks" / "blind_server.sh"
 SERVER = (
     f"sh {SCRIPT} {sys.executable} "
     + "{home} {data} --node {node} --peers {nodes:{node}={address}}"
+    # On a busy machine, a faster leader would step down before the first write.
+    + " --election-timeout 900,1300"
 )
 SOAK = pytest.mark.soak
 
@@ -53,6 +55,7 @@ def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "") -> 
         seed=1,
         out=out,
     )
+    assert result.folder is not None
     return load_run(result.folder)
 
 
@@ -60,7 +63,7 @@ def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "") -> 
     ("nemesis", "bug"),
     [
         ("unsynced", "early-ack"),
-        ("unsynced", ""),
+        pytest.param("unsynced", "", marks=SOAK),
         pytest.param("unsynced", "quorum-off-by-one", marks=SOAK),
         pytest.param("unsynced:leader", "", marks=SOAK),
         pytest.param("unreplicated", "early-ack", marks=SOAK),
@@ -73,8 +76,7 @@ def test_only_a_faulty_server_acknowledges_and_loses(
     record = run(tmp_path, nemesis, Once, "register", bug)
     assert record.ending.outcome is (RunOutcome.BROKEN if bug else RunOutcome.PASSED)
     ((_, watch),) = watches(record.faults)
-    # On a busy machine, the faulty leader may step down before the watch begins.
-    assert bug or not watch.acknowledged
+    assert bool(watch.acknowledged) == bool(bug)
     assert any(watch.condition in it for it in record.ending.remarks)
 
 
