@@ -90,7 +90,14 @@ def mounts_of(cluster):
 def test_a_power_loss_keeps_only_what_is_synced_and_a_killed_agent_leaves_no_mount(shop, tmp_path):
     async def steps(cluster, processes, run):
         run(WRITE)
-        assert await processes.power_off("a") > 0
+        # Nothing is lost if the kernel has just written back, or another program has called sync.
+        for _ in range(10):
+            run("open('/bound/unsynced', 'a').write('x' * 9999)")
+            if await processes.power_off("a"):
+                break
+            await processes.start("a")
+        else:
+            pytest.fail("no power loss undid a write")
         form = "{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}"
         assert docker("inspect", "-f", form, processes.containers["a"]) == "exited always\n"
         await processes.start("a")

@@ -80,7 +80,7 @@ class Choice:
             return None
         return (
             f"no data folder was found in the volumes of {' '.join(self.lacking)}"
-            f"{self._left_out(self.lacking)}. Pass --data FOLDER with its path in the container"
+            f"{self._left_out(self.lacking)}. It works if --data names the folder in the container"
         )
 
     def describe(self) -> str:
