@@ -56,8 +56,8 @@ class Mount:
         """The syncs in progress, by the ID of their request."""
         self._holds = self._loses_power = False
         self._held = self._finished = 0
-        self._stalled: set[int] = set()
-        """The IDs of the requests at which the server has stalled."""
+        self._stalled: dict[int, Request] = {}
+        """The requests at which the server has stalled, by their ID."""
         self._watching: int | None = None
         """The request with which :mod:`.writeback` waits while its page is dirty."""
         self._cleaned_s = -_LATE_S
@@ -84,7 +84,7 @@ class Mount:
         elif request.number == operations.hidden.number and opcode in (Op.WRITE, Op.IOCTL):
             self._write_back(request)
         elif self._disk.stalls.chance and operations.stalls_before(request):
-            self._stalled.add(request.unique)
+            self._stalled[request.unique] = request
         else:
             try:
                 answer = operations.answer(request)
@@ -111,7 +111,7 @@ class Mount:
     def _interrupt(self, unique: int) -> None:
         """Handles a signal to a waiting thread, which cannot die before the disk has answered."""
         if unique in self._stalled or unique == self._watching:
-            self._stalled.discard(unique)
+            self._stalled.pop(unique, None)
             self._reply(unique, error=errno.EINTR)
         elif unique in self._syncs:
             # Other signals do not interrupt a real sync. The kernel reports only the first signal.
@@ -155,9 +155,11 @@ class Mount:
 
     def stall(self, chance: float, spared: Collection[str]) -> str | None:
         """See :meth:`harness.agent.disk.stalls.Stalls.arm`."""
-        while self._stalled and not chance:
-            self._reply(self._stalled.pop(), error=errno.EIO)
-        return self._disk.stalls.arm(chance, spared)
+        point = self._disk.stalls.arm(chance, spared)
+        # A server that still runs must not get an error, because its exit would look like a crash.
+        for unique in () if chance else tuple(self._stalled):
+            self._handle(self._stalled.pop(unique))
+        return point
 
     def hold(self, *, on: bool) -> None:
         """Makes all syncs wait, or lets them succeed."""

@@ -200,6 +200,16 @@ assert os.waitpid(child, 0)[1] == 9
 disks.ask("n1", "stall", chance=0, spared=[])
 assert {"snap-2", "log"} <= set(os.listdir(top))
 
+# A server that is not killed continues without an error.
+disks.ask("n1", "stall", chance=1, spared=[])
+if (child := os.fork()) == 0:
+    os.unlink(top / "snap-2")
+    os._exit(0)
+while not disks.ask("n1", "stall", chance=1, spared=[]):
+    pass
+disks.ask("n1", "stall", chance=0, spared=[])
+assert os.waitpid(child, 0)[1] == 0
+
 assert disks.ask("n1", "wipe") > 0
 assert os.listdir(top) == []
 print("done")
