@@ -191,6 +191,8 @@ class ZooKeeper(CustomTarget):
     command = (
         "java -Xmx160m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn "
+        "-Dorg.slf4j.simpleLogger.showDateTime=true "
+        "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSSZ "
         f"-cp {JARS}/zookeeper.jar:{JARS}/slf4j-simple.jar "
         "org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg"
     )
