@@ -8,8 +8,8 @@ from math import inf
 from harness.core.effects import EffectSpan
 from harness.core.units import MILLISECOND
 
-SLACK_NS = 250 * MILLISECOND
-"""The error of the ends of a skew, and how far the lines of two threads may be out of order."""
+SLACK_NS = 1250 * MILLISECOND
+"""The error of a time. Threads write out of order, and some lines have only whole seconds."""
 
 
 def true_times(shown: Sequence[int], spans: Sequence[EffectSpan], last_ns: int) -> list[list[int]]:
