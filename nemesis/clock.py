@@ -150,7 +150,8 @@ class ClockFault:
         if self.hold_ms:
             self.tasks.append(asyncio.create_task(self._jump_back(context)))
         data: dict[str, Value] = {"who": self.who, "nodes": tuple(self.readings)}
-        return Resolved(f"{' '.join(self.readings)} {self.what()}", data)
+        at_ns = min((latest for _, latest in self.began.values()), default=None)
+        return Resolved(f"{' '.join(self.readings)} {self.what()}", data, at_ns)
 
     async def _skew(self, context: FaultContext, nodes: tuple[str, ...]) -> None:
         # Noted before the call, so that `end` undoes a skew that failed halfway.
