@@ -47,6 +47,12 @@ RANKING = (
 FIXED = 5
 """How many periods keep their place. The seed moves the others, so that a series tries more."""
 
+DAMAGE = ("disk:flip", "disk:misdirect", "survivors:witness-flip")
+"""Faults that change synced data. Many systems, such as PostgreSQL, do not promise to survive that.
+
+So they are used only if the user names ``disk``, or the variant.
+"""
+
 MILD = frozenset(("slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"))
 """Nemeses that a system rarely notices alone, mostly because TCP hides them. They share periods."""
 TOGETHER = 3
@@ -82,21 +88,26 @@ def ranked(
     ``variants`` has the name of each nemesis, and the variant that the user asked for.
     """
 
+    named = [it for it in variants if it not in spec.optional]
+    spared = () if "disk" in spec.asked_nemeses else {*DAMAGE} - {*spec.nemeses}
+
     def allows(fault: str) -> bool:
         name, _, variant = fault.partition(":")
         if name not in variants or not variant:
             return name in variants
-        return variants[name] in (None, variant) and is_possible(name, variant)
+        return (
+            variants[name] in (None, variant) and fault not in spared and is_possible(name, variant)
+        )
 
     def stream(name: str) -> Iterator[FaultStep]:
-        return chain.from_iterable(plan(name, variants[name]) for _ in count())
+        every = chain.from_iterable(plan(name, variants[name]) for _ in count())
+        return (it for it in every if f"{name}:{it.fault.params.get('how')}" not in spared)
 
     def draw(fault: str) -> FaultStep:
         name, _, variant = fault.partition(":")
         return plan(name, variant)[0] if variant else next(streams[name])
 
     streams = {name: stream(name) for name in variants}
-    named = [it for it in variants if it not in spec.optional]
     load_ns = round(spec.time_limit_s * SECOND)
     at_ns, steps = min(FIRST_NS, load_ns // 4), list[FaultStep]()
     for number, period in enumerate(_periods(rng, named, sorted(variants), allows)):

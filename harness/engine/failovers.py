@@ -28,6 +28,8 @@ RECOVERED_NS = SECOND // 2
 """The system serves for at least this time before a fault, so that its packets can be counted."""
 INNER_S = 10.0
 """How long a fault waits for the end of the faults that are planned within it."""
+OPTIONAL_S = 20
+"""How long ``all`` waits for a failover by default. After a longer cut, TCP recovers slowly."""
 TAIL_NS = SECOND
 """How long the load continues after the last fault."""
 
@@ -105,6 +107,7 @@ class AdaptiveSchedule:
     seen: Observations
     patience_ns: int = 0
     end_ns: int = 0
+    _failover_ns: int = 0
     _seen: bool = False
 
     async def run(self, schedule: Iterable[FaultStep], spec: RunSpec) -> None:
@@ -114,6 +117,9 @@ class AdaptiveSchedule:
         named had no fault yet.
         """
         self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
+        self._failover_ns = self.patience_ns
+        if spec.optional and "recovery_timeout_s" not in spec.given:
+            self._failover_ns = OPTIONAL_S * SECOND
         self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
         ended_ns, kinds, left_out = 0, {*spec.optional}, list[str]()
         for period in periods(schedule):
@@ -206,7 +212,7 @@ class AdaptiveSchedule:
         at_ns = await self._first_write(nodes, since_ns)
         if at_ns is None and self.patience_ns and not await self.pause(0):
             self.journal.note(
-                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self.patience_ns)} "
+                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self._limit_ns(nodes))} "
                 f"{when}. Further faults do not wait for a failover."
             )
             self.seen.fails_over = False
@@ -215,6 +221,10 @@ class AdaptiveSchedule:
             self.end_ns += self.journal.now() - began_ns
         return at_ns
 
+    def _limit_ns(self, nodes: Collection[str]) -> int:
+        is_failover = len(nodes) < len(self.nodes)
+        return min(self.patience_ns, self._failover_ns) if is_failover else self.patience_ns
+
     async def _first_write(self, nodes: Collection[str], since_ns: int) -> int | None:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
         operations, done = self.journal.operations, 0
@@ -222,5 +232,5 @@ class AdaptiveSchedule:
             for at_ns in _acknowledged(operations[done:], nodes, since_ns):
                 return at_ns
             done = len(operations)
-            if self.journal.now() >= since_ns + self.patience_ns or await self.pause(POLL_S):
+            if self.journal.now() >= since_ns + self._limit_ns(nodes) or await self.pause(POLL_S):
                 return None

@@ -107,6 +107,14 @@ def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
     assert MILD < shared <= MILD | {"partition", "kill", "power", "pause", "clock"}
 
 
+@pytest.mark.parametrize("nemesis", ["all", "all,disk:slow", "all,disk", "all,disk:flip"])
+def test_synced_data_is_damaged_only_on_request(nemesis):
+    schedule = prepared(nemesis=nemesis, time_limit=2000).plan.schedule
+    hows = {it.fault.params.get("how") for it in schedule}
+    damage = {"flip", "misdirect", "witness-flip"}
+    assert hows & damage == {"all,disk": damage, "all,disk:flip": {"flip"}}.get(nemesis, set())
+
+
 def test_other_seeds_try_other_nemeses():
     assert len({it for seed in range(5) for it in kinds(time_limit=30, seed=seed)}) > 13
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.plan import RunSpec
+from harness.nemesis.selectors import minority
 from harness.runs.plan import plugins
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.schedule import can_plan
@@ -37,5 +38,7 @@ def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
     for name in plugins.found("nemeses"):
         if name not in used and (why := why_left_out(name, spec, system)):
             names[why].append(name)
+    if "disk" in spec.optional and minority(len(spec.node_names)):
+        names["if the system promises to survive it, pass --nemesis all,disk"] = ["damaged data"]
     for why, some in names.items():
         yield f"all leaves out {', '.join(some)}: {why}"
