@@ -211,8 +211,9 @@ class AdaptiveSchedule:
         began_ns = self.journal.now()
         at_ns = await self._first_write(nodes, since_ns)
         if at_ns is None and self.patience_ns and not await self.pause(0):
+            limit = show_ms(self._limit_ns(nodes))
             self.journal.note(
-                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(self._limit_ns(nodes))} "
+                f"{' '.join(sorted(nodes))} acknowledged no write for {limit} "
                 f"{when}. Further faults do not wait for a failover."
             )
             self.seen.fails_over = False
