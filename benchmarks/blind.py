@@ -40,7 +40,7 @@ seeds = 1
 options = [
     {run.workload = "list-append", run.nemesis = "none", run.time-limit = 4},
     {run.workload = "closed-predicate", run.nemesis = "none", run.time-limit = 4},
-    {run.workload = "append", run.nemesis = "all", run.time-limit = 140},
+    {run.workload = "append", run.nemesis = "all,disk", run.time-limit = 140},
 ]
 """
 
