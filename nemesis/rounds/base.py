@@ -38,7 +38,7 @@ from harness.core.protocols import (
     Resolved,
     Target,
 )
-from harness.core.reference_counts import NO_WRITES
+from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER, NO_WRITES
 from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
@@ -55,6 +55,7 @@ from harness.nemesis.faults import (
     until,
     wait_to_begin,
 )
+from harness.nemesis.intact import DAMAGED
 from harness.nemesis.links import COUNTERS, grown
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.rounds.pace import (
@@ -88,6 +89,13 @@ Late = Callable[[], bool]
 """Delivers a message that was taken from its link. Returns whether it arrived."""
 
 
+def is_disturbed(context: FaultContext) -> bool:
+    """Whether another fault is active."""
+    # These references outlast their faults. Stored simulations count them, and must repeat.
+    past = (MAY_EXIT, MAY_EXIT_LATER, DAMAGED) if context.seen.sets_pace else ()
+    return bool(context.claims.kinds(context.id) - {STEERING, *past})
+
+
 async def await_system(
     context: FaultContext, ask: Callable[[], Awaitable[T]], limit_s: float, poll_s: float
 ) -> T:
@@ -103,7 +111,7 @@ async def await_system(
         if answer or asked >= deadline or disturbed_s >= DISTURBED_S:
             return answer
         await asyncio.sleep(poll_s)
-        if context.claims.kinds(context.id) - {STEERING}:
+        if is_disturbed(context):
             disturbed_s += loop.time() - asked
 
 

@@ -22,10 +22,10 @@ from harness.core.tasks import shielded
 from harness.nemesis.faults import serving, until
 from harness.nemesis.rounds.base import (
     POLL_S,
-    STEERING,
     Steering,
     SteeringFault,
     compact,
+    is_disturbed,
     logs_of,
     transfer,
 )
@@ -124,7 +124,7 @@ class LaggardFault(SteeringFault):
     async def _crash(self, context: FaultContext, node: str) -> None:
         """Kills a server before one of its next file operations, if its disk can stall it."""
         disks = context.cluster.disks if isinstance(context.cluster, HasDisks) else None
-        if not isinstance(disks, StallsDisks) or context.claims.kinds(context.id) - {STEERING}:
+        if not isinstance(disks, StallsDisks) or is_disturbed(context):
             return
         context.take(DOWN, (node,))
         point = None
