@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from itertools import pairwise
 from pathlib import Path
 
 TAIL_BYTES = 1 << 17
@@ -130,6 +131,10 @@ def telling_line(lines: Sequence[str]) -> int:
     """The index of the line that says most about why a server ended. -1 if there are no lines."""
     if (crash := crash_line(lines)) is not None:
         return crash
+    for place, (line, following) in reversed([*enumerate(pairwise(lines))][-NEAR:]):
+        # Libraries for command lines print their help after any error.
+        if following.lower().startswith("usage") and _has(_ERROR_LEVEL, line):
+            return place
     near = range(len(lines))[-NEAR:][::-1]
     if (fatal := fatal_line(lines[-NEAR:])) is not None:
         return near[-1] + fatal

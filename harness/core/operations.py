@@ -65,7 +65,7 @@ class Function:
     shows_writes: bool = True
     read_by: str = ""
     numbers: bool = False
-    idempotent: bool = False
+    idempotent: bool = field(default=False, compare=False)
 
     @property
     def reads(self) -> bool:

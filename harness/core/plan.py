@@ -239,7 +239,9 @@ class RunSpec:
         least=0,
     )
     time_limit_s: float = _field(
-        60.0, "--time-limit", "How long clients send requests, in seconds."
+        60.0,
+        "--time-limit",
+        "How long clients send requests, in seconds. A fault that is under way extends this time.",
     )
     operation_timeout_s: float = _field(
         5.0, "--operation-timeout", "How long a client waits for an answer, in seconds."

@@ -55,6 +55,7 @@ class VirtualJournal:
     """A journal for the injector that uses the virtual time of the event loop."""
 
     records: list[FaultRecord] = field(default_factory=list)
+    open: dict[int, object] = field(default_factory=dict)
     operations = ()
 
     def now(self) -> int:

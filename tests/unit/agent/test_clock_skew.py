@@ -84,6 +84,7 @@ class Server:
     def await_call(self, *numbers: int) -> None:
         """Waits until the program is in one of these system calls, or has answered."""
         path, starts = Path(f"/proc/{self.process.pid}/syscall"), tuple(f"{it} " for it in numbers)
+        assert self.process.stdout
         output = [self.process.stdout]
         eventually(
             lambda: path.read_text().startswith(starts) or select.select(output, [], [], 0)[0]
@@ -136,8 +137,9 @@ def test_only_the_program_makes_readings(server: Server) -> None:
 
 def test_a_strobe_shows_both_times(server: Server) -> None:
     server.skew(strobe_ns=HOUR, strobe_period_ns=3_000_000)
-    for hours in (1, 0, 1):
-        eventually(lambda hours=hours: server.hours() == hours)
+    eventually(lambda: server.hours() == 1)
+    eventually(lambda: server.hours() == 0)
+    eventually(lambda: server.hours() == 1)
 
 
 @pytest.mark.parametrize("wrapper", ["", "unshare --time --monotonic 9999 --boottime 777 --fork"])

@@ -89,7 +89,7 @@ class PowerLosses(RuleBasedStateMachine):
         entries, new = self.step().names, (self.folders[folder], name)
         if choices := [it for it in entries if it[1] != "folder"]:
             old, swap = choices[pick % len(choices)], swap and new in entries
-            self.tree.rename(*old, *new, swap=swap)
+            self.tree.rename(old[0], old[1], *new, swap=swap)
             if swap:
                 entries[old], entries[new] = entries[new], entries[old]
             elif entries[old] is not entries.get(new):

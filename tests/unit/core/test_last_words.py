@@ -69,6 +69,11 @@ def test_the_reason_of_an_exit_may_stand_above_the_last_line(line):
     assert telling_line(lines[2:]) == 1
 
 
+def test_a_help_text_does_not_hide_the_error_before_it():
+    flags = [f"  --{it} string" for it in "abcdefgh"]
+    assert telling_line(["starting", "Error: database is locked", "Usage:", *flags]) == 1
+
+
 def test_routine_errors_do_not_hide_a_fatal_one():
     refused = [f"[{pid}] FATAL: still starting" for pid in range(9)]
     assert fatal_line(["FATAL: damaged", *refused]) == 0
