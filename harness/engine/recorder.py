@@ -43,7 +43,8 @@ class Recorder:
     def __init__(self, cluster: Cluster, log: EffectLog) -> None:
         self._log = log
         self._cuts: dict[str, list[Link]] = {}
-        parts = ["processes", "network", "clocks", *["disks"] * isinstance(cluster, HasDisks)]
+        parts = ["processes", "network", *["disks"] * isinstance(cluster, HasDisks)]
+        parts += ["clocks"] * hasattr(cluster, "clocks")
         self.cluster = view_of(cluster, **{it: self._view(getattr(cluster, it)) for it in parts})
 
     def _view(self, part: T) -> T:
