@@ -113,6 +113,7 @@ class Nft:
             for _, address, verdict in verdicts
             if verdict == ANSWERS
         ]
+        outgoing = [*rules]  # The duplicates that a node sends to itself must not be queued again.
         lines = []
         if self.guard.lease:
             rules.append(f"{family} saddr != @leased accept")
@@ -127,7 +128,8 @@ class Nft:
         ]
         for chain in _hooks(self.guard, purpose):
             lines.append(f"flush chain {table} {chain}")
-            lines += [f"add rule {table} {chain} {it}" for it in rules if verdicts]
+            chosen = outgoing if chain == "output" else rules
+            lines += [f"add rule {table} {chain} {it}" for it in chosen if verdicts]
         return "".join(f"{it}\n" for it in lines)
 
     def find_command(self) -> Sequence[str]:
@@ -162,7 +164,7 @@ class Iptables:
         "drop": ("-j QUORUM-{}", "-j DROP"),
         "reject": ("-j QUORUM-{}", "-p tcp -j REJECT --reject-with tcp-reset", "-j DROP"),
         "count": ("-j QUORUM-{}",),
-        "queue": (f"! -i lo -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
+        "queue": (f"! -i lo ! -o lo -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
         ANSWERS: (f"-p tcp -j NFQUEUE --queue-num {QUEUE} --queue-bypass",),
     }
     _tables: Mapping[str, str] = {CUT: "filter", SHAPE: "mangle"}
