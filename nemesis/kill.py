@@ -5,6 +5,7 @@ A kill may hit a paused server, because SIGKILL works on a stopped process too.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from functools import partial
 from random import Random
@@ -13,8 +14,10 @@ from harness.core.clock import here
 from harness.core.cluster import PowerControl, ProcessControl, ProcessState, Supervised
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, Proof
+from harness.core.operations import Outcome
 from harness.core.power import tracker_of
 from harness.core.protocols import Fault, FaultContext, Resolved
+from harness.core.reference_counts import NO_WRITES
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
@@ -31,6 +34,8 @@ from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import DOWN, WHO, ServerFault, count_of, majority
 
 UNDO_LIMIT_S = 10.0
+FIRST_READ_S, READING_S, READ_KEYS = 4.0, 0.2, 4
+"""After a power loss, how long writes wait for the first read, and for reads of the last keys."""
 
 
 class KillFault(ServerFault):
@@ -129,6 +134,32 @@ class PowerFault(KillFault):
             return Proof(False, words, proof.figures)
         lost = [f"; {it} lost {losses[it].words}" for it in self.down if losses[it].words]
         return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
+
+    async def end(self, context: FaultContext) -> Proof:
+        """Restarts the servers. If all were down, clients read before they overwrite a loss."""
+        seen, hit_all = context.seen, len(self.nodes) == len(context.cluster.nodes)
+        reads = (it.call.function.reads for it in seen.operations)
+        if not (seen.sets_pace and hit_all and any(reads)):
+            return await super().end(context)
+        context.take(NO_WRITES, self.nodes)
+        reading = asyncio.create_task(self._read_first(context))
+        try:
+            return await super().end(context)
+        finally:
+            await reading
+
+    async def _read_first(self, context: FaultContext) -> None:
+        operations, before = context.seen.operations, len(context.seen.operations)
+
+        async def serves() -> bool:
+            return any(it.outcome is Outcome.OK for it in operations[before:])
+
+        try:
+            if await until(serves, min(FIRST_READ_S, context.left_s())):
+                context.seen.read_back(self.nodes, READ_KEYS)
+                await asyncio.sleep(READING_S)
+        finally:
+            context.release(NO_WRITES)
 
 
 class Kill(Family):
