@@ -116,8 +116,9 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     is_optional = all(it.kind in spec.optional for it in failed)
     share = MAX_OPTIONAL_SHARE if is_optional else MAX_INEFFECTIVE_SHARE
     harmless = len(failed) <= share * len(faults) and all(it.undone for it in failed)
+    untested = _untested(record, faults)
     for fault in faults:
-        yield from () if harmless else doubts[fault.id]
+        yield from () if harmless and fault.kind not in untested else doubts[fault.id]
         ok = figures.get(f"{fault.id}.ok", 0)
         if fault.began_ns is not None and ok < spec.min_ok_during:
             yield (
@@ -142,6 +143,17 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         few_words = few(figures["ok_after"])
         least = f", fewer than {spec.min_ok_after:,}" if spec.min_ok_after > 1 else ""
         yield f"{few_words} succeeded after the last fault{least}"
+
+
+def _untested(record: RunRecord, faults: Sequence[FaultRecord]) -> set[str]:
+    """The nemeses that the user has named, and of which no fault began.
+
+    The plan of a simulated run does not show whether the user has named a nemesis.
+    """
+    if record.plan is None or record.plan.runtime == "sim":
+        return set()
+    begun = {it.kind for it in faults if it.began_ns is not None}
+    return {it.kind for it in faults} - begun - {*record.plan.spec.optional}
 
 
 def _too_few_writes(record: RunRecord) -> str:

@@ -292,6 +292,14 @@ def test_a_fault_may_have_no_effect_while_servers_are_killed() -> None:
         assert "had no effect" in adequacy(record(operations, faults)).reasons[0]
 
 
+@pytest.mark.parametrize(("kind", "adequate"), [("partition", True), ("membership", False)])
+def test_other_faults_do_not_replace_a_named_nemesis(kind, adequate):
+    missing = replace(fault("M1", bit=False), kind=kind, began_ns=None)
+    run = record([*MANY, *ENOUGH, AFTER], [*(fault(f"P{it}") for it in range(12)), missing])
+    assert run.plan
+    assert adequacy(replace(run, plan=replace(run.plan, runtime="netns"))).adequate is adequate
+
+
 def test_no_operation_has_to_succeed_while_all_nodes_are_separated() -> None:
     nodes = record([]).plan.nodes  # type: ignore[union-attr]
     drops = freeze({node: [it for it in nodes if it != node] for node in nodes})
