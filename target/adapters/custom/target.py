@@ -195,12 +195,16 @@ class CustomTarget:
         Raises:
             UsageError: the client has a mistake.
         """
+        now = asyncio.get_running_loop().time
+        began = now()
 
         async def problem() -> str:
             if self._needs_set_up and (failed := await self._set_up(cluster)):
                 return failed
             running = await running_nodes(cluster)
-            asked = await asyncio.gather(*(self._probe(cluster, it) for it in running))
+            # The limit grows, because some clients take seconds to start and to connect.
+            limit_s = max(STATUS_S, min((now() - began) / 3, self._options.operation_timeout_s))
+            asked = await asyncio.gather(*(self._probe(cluster, it, limit_s) for it in running))
             silent = [words for answered, words in asked if not answered]
             refused = [words for _, words in asked]
             if silent or not running or all(refused):
@@ -258,7 +262,7 @@ class CustomTarget:
         is_own = self._server == self.command and not isinstance(self, ExternalContainers)
         return settings if is_own else {}
 
-    async def _probe(self, cluster: Cluster, node: str) -> tuple[bool, str]:
+    async def _probe(self, cluster: Cluster, node: str, limit_s: float) -> tuple[bool, str]:
         """Calls a node. Returns whether it answered, and what is wrong with it, if anything."""
         functions = getattr(self, "functions", {"read"})
         call = self._options.probe or next((it for it in PROBES if it.f in functions), None)
@@ -268,7 +272,7 @@ class CustomTarget:
             return True, ""
         f, writes = call.f, call in PROBES and "write" in functions
         async with self._new_client(cluster, node) as client:
-            done = await client.invoke(call, STATUS_S)
+            done = await client.invoke(call, limit_s)
             answered = client.answered
             if f == TXN and done.outcome is Outcome.OK and done.value != call.value:
                 raise UsageError(
