@@ -142,6 +142,7 @@ class PowerFault(KillFault):
         if not (seen.sets_pace and hit_all and any(reads)):
             return await super().end(context)
         context.take(NO_WRITES, self.nodes)
+        seen.leave_keys()
         reading = asyncio.create_task(self._read_first(context))
         try:
             return await super().end(context)

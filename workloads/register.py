@@ -27,6 +27,11 @@ class Registers(Keyed):
         super().__init__(rng, options)
         self._seen: dict[str, deque[Value]] = {}
 
+    def leave_keys(self) -> None:
+        """Makes all threads use new keys, so that the final reads show what the old ones lost."""
+        for name in self._keys.recent():
+            self._keys.retire(name)
+
     def last_writes(self) -> Iterator[Call]:
         """Endless changes of a key that no thread will use again."""
         key = self._keys.take()

@@ -49,6 +49,7 @@ class Observations:
         open: the calls that have not ended, by their index.
         write: lets an additional client write at a node, so that later writes cannot hide the loss
             of this one. It does not wait.
+        leave_keys: makes clients continue with new keys, if their writes could hide a loss.
     """
 
     operations: Sequence[Operation] = ()
@@ -61,6 +62,7 @@ class Observations:
     succession: Succession = field(default_factory=Succession)
     open: Mapping[int, Invoke] = field(default_factory=dict)
     write: Callable[[str], None] = lambda _: None
+    leave_keys: Callable[[], None] = lambda: None
 
     def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
         """The writes that began after ``since_ns`` and that the nodes answered, the last first."""

@@ -423,6 +423,7 @@ async def _load(
             extra = ExtraCalls(workers, group)
             injector.burst, injector.seen.read_back = extra.burst, extra.read_back
             injector.seen.write = extra.write
+            injector.seen.leave_keys = getattr(workload, "leave_keys", injector.seen.leave_keys)
         if watch is not None:
             watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
             await asyncio.wait([nemesis, *clients])
