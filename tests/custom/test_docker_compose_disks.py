@@ -27,6 +27,7 @@ FILL += "os.symlink('seed', '/db/link'); os.chown('/db', 70, 70)"
 READ = "print(*(open(it).read() for it in ('/db/link', '/db/wal/id', '/bound/old')))"
 WRITE = """
 import mmap, os
+os.fsync(os.open('/bound/unsynced', os.O_CREAT | os.O_WRONLY))  # An undone file counts no bytes.
 with open('/db/new', 'w+b', 0) as file:
     file.write(b'......')
     with mmap.mmap(file.fileno(), 6) as memory:
