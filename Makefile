@@ -13,7 +13,7 @@ PYTEST := $(BIN)/pytest --numprocesses 3 --dist loadscope --no-loadscope-reorder
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation clean soak native wheel
+.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation clean soak native wheel repair
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -94,11 +94,18 @@ clean:
 	-docker image ls --quiet --filter label=quorum-harness.image | uniq | xargs -r docker image rm --force
 	rm -rf $(VENV) build dist native/target *.egg-info
 
-# Not bin/python, which also exists after a failure for lack of the package python3-venv.
-$(BIN)/pip:
+# An environment can be half-made: after Ctrl-C, without the package python3-venv, or in a folder
+# that has moved. So a step is repeated unless its program works.
+unless_works = $(shell $(BIN)/$(1) --version >/dev/null 2>&1 || echo repair)
+
+# venv replaces neither a broken link to Python nor a broken pip.
+$(BIN)/pip: $(call unless_works,pip)
+	if [ -f $(VENV)/pyvenv.cfg ]; then \
+	    find $(BIN) -name 'python*' -xtype l -delete; \
+	    rm -rf $(VENV)/lib/*/site-packages/pip $(VENV)/lib/*/site-packages/pip-*.dist-info; fi
 	$(PYTHON) -m venv $(VENV)
 
-$(VENV)/.installed: pyproject.toml | $(BIN)/pip
+$(VENV)/.installed: pyproject.toml $(call unless_works,harness) | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable .
 	touch $@
 

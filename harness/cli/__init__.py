@@ -37,24 +37,37 @@ harness tests whether a replicated system keeps its promises while faults are in
 `harness --help` lists all commands. `harness COMMAND --help` describes one of them.
 """
 
-COMMANDS = {
-    "run": "Start a cluster, inject faults, and check the recorded history.",
-    "suite": "Run every combination of systems, workloads and faults.",
-    "check": "Check recorded histories or stored runs.",
-    "report": "Write the report of a stored run again.",
-    "serve": "Show all runs and reports on a web page.",
-    "replay": "Repeat a stored run.",
-    "shrink": "Find the smallest run that still fails in the same way.",
-    "explain": "Find the moment at which a violation became inevitable.",
-    "bisect": "Find the first commit that has the violation of a run.",
-    "zoo": "Score the harness on seeded bugs of the reference Raft.",
-    "new": "Write an example of a client or a plug-in.",
-    "list": "List systems, workloads, faults, models, checks and runs.",
-    "doctor": "Show what works on this machine, and how to install the rest.",
-    "museum": "Demonstrate known bugs of real systems.",
-    "get": "Install programs that a target needs.",
-    "clean": "Remove what killed runs left.",
+TASKS = {
+    "Test a system": {
+        "run": "Start a cluster, inject faults, and check the recorded history.",
+        "suite": "Run every combination of systems, workloads and faults.",
+        "check": "Check recorded histories or stored runs.",
+    },
+    "Understand a failure": {
+        "replay": "Repeat a stored run.",
+        "shrink": "Find the smallest run that still fails in the same way.",
+        "explain": "Find the moment at which a violation became inevitable.",
+        "bisect": "Find the first commit that has the violation of a run.",
+    },
+    "Show results": {
+        "report": "Write the report of a stored run again.",
+        "serve": "Show all runs and reports on a web page.",
+    },
+    "Set up and clean up": {
+        "new": "Write an example of a client or a plug-in.",
+        "list": "List systems, workloads, faults, models, checks and runs.",
+        "doctor": "Show what works on this machine, and how to install the rest.",
+        "get": "Install programs that a target needs.",
+        "clean": "Remove what killed runs left.",
+    },
+    "See what the harness finds": {
+        "museum": "Demonstrate known bugs of real systems.",
+        "zoo": "Score the harness on seeded bugs of the reference Raft.",
+    },
 }
+"""The sections of ``harness --help``."""
+
+COMMANDS = {name: words for commands in TASKS.values() for name, words in commands.items()}
 """The commands, each with its short help.
 
 The command NAME is the function ``NAME_command`` in the module ``harness.cli.NAME``. It returns
@@ -83,7 +96,19 @@ class Command(click.Command):
         return command.make_context(*arguments, **more)
 
 
+class Group(click.Group):
+    """A group whose help orders the commands by task."""
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
+        """Writes a section for each task."""
+        width = max(map(len, COMMANDS))
+        for task, commands in TASKS.items():
+            with formatter.section(task):
+                formatter.write_dl([(name.ljust(width), it) for name, it in commands.items()])
+
+
 @click.group(
+    cls=Group,
     commands=[Command(name, short_help=words) for name, words in COMMANDS.items()],
     invoke_without_command=True,
     context_settings={"show_default": True},

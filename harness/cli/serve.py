@@ -44,7 +44,7 @@ def serve_command(out: Path, host: str, port: int) -> None:
 
         app = make_app(out, local=host in ("127.0.0.1", "localhost"))
     except ImportError as error:
-        raise EnvironmentFailure(f"{error}: pip install 'quorum-harness[serve]'") from error
+        raise EnvironmentFailure(f"{error}: pip install starlette uvicorn") from error
     with socket.create_server((host, port)) as listening:
         say(f"http://{host}:{listening.getsockname()[1]}/  (press Ctrl-C to stop)")
         with suppress(KeyboardInterrupt):

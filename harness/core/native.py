@@ -17,7 +17,7 @@ def _load() -> tuple[Any, str | None]:
     try:
         compiled = import_module("quorum_harness_native")
     except ModuleNotFoundError:
-        return None, "not installed (`make native` builds it with a Rust toolchain)"
+        return None, "not installed (run `pip install ./native` in the checkout; needs Rust)"
     except ImportError as error:
         return None, f"cannot be loaded: {error}"
     if compiled.INTERFACE != INTERFACE:

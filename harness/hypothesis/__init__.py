@@ -20,9 +20,7 @@ Faults, workloads and targets have the same names as on the command line.
 try:
     import hypothesis  # noqa: F401
 except ImportError as error:
-    raise ImportError(
-        "harness.hypothesis needs Hypothesis: pip install 'quorum-harness[hypothesis]'"
-    ) from error
+    raise ImportError("harness.hypothesis needs Hypothesis: pip install hypothesis") from error
 
 from harness.hypothesis.calls import Operations, operations
 from harness.hypothesis.execution import REAL_NODES, execute

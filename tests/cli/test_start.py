@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -32,6 +33,16 @@ def test_without_a_command_no_slow_module_is_imported(arguments: tuple[str, ...]
     names = json.loads(loaded)
     assert SLOW.isdisjoint(names)
     assert [it for it in names if it.startswith("harness.") and not it.startswith(OURS)] == []
+
+
+def test_the_help_groups_all_commands_and_begins_with_run(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert main(["--help"]) == 0
+    sections = capsys.readouterr().out.split("\n\n")
+    groups = [names for it in sections if (names := re.findall(r"(?m)^  ([a-z]+)  ", it))]
+    assert len(groups) > 1 and groups[0][0] == "run"
+    assert sorted(name for it in groups for name in it) == sorted(COMMANDS)
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -164,7 +164,7 @@ def test_wrong_options_get_one_line_without_the_password(options, words):
 
 def test_a_missing_driver_names_the_command_that_installs_it(monkeypatch):
     monkeypatch.setattr("harness.runs.plan.requirements.find_spec", lambda _: None)
-    with pytest.raises(EnvironmentFailure, match=r"psycopg is missing.*quorum-harness\[sql\]"):
+    with pytest.raises(EnvironmentFailure, match=r"psycopg is missing.*install 'psycopg\[binary\]"):
         plan_of(sql=POSTGRESQL)
 
 

@@ -46,6 +46,17 @@ def test_make_repairs_an_environment_without_pip(tmp_path: Path) -> None:
     assert b"-m venv" in planned
 
 
+@pytest.mark.parametrize("broken", ["pip", "harness", None])
+def test_make_installs_only_a_broken_program_again(broken: str | None, tmp_path: Path) -> None:
+    (tmp_path / "bin").mkdir()
+    for name in ("pip", "harness"):
+        (tmp_path / "bin" / name).symlink_to("/bin/false" if name == broken else "/bin/true")
+    (tmp_path / ".installed").touch()
+    planned = subprocess.check_output(["make", "--dry-run", "run", f"VENV={tmp_path}"], cwd=ROOT)
+    assert (b"-m venv" in planned) == (broken == "pip")
+    assert (b"pip install" in planned) == (broken == "harness")
+
+
 @pytest.mark.parametrize("event", [{"error": "no space"}, {"errorDetail": {"message": "no space"}}])
 def test_a_failed_build_is_noticed_in_both_forms(event) -> None:
     client = MagicMock()

@@ -88,6 +88,10 @@ def check_programs(runtime: Runtime, target: Target, *, own_servers: bool) -> No
             raise EnvironmentFailure(f"target {target.name}: {missing}")
 
 
+_PACKAGES = {"psycopg": "'psycopg[binary]'", "pymysql": "'pymysql[rsa]'", "nats": "nats-py"}
+"""What pip must install for a driver, if this is not the name of its module."""
+
+
 def lacking_library(target: object) -> str | None:
     """A message that the target's client needs a Python package that is not installed.
 
@@ -96,8 +100,7 @@ def lacking_library(target: object) -> str | None:
     library: str = getattr(target, "library", "")
     if not library or find_spec(library):
         return None
-    extra = getattr(target, "extra", "systems")
-    package = getattr(target, "package", "") or f"'quorum-harness[{extra}]'"
+    package = getattr(target, "package", "") or _PACKAGES.get(library, library)
     return f"the Python package {library} is missing: pip install {package}"
 
 

@@ -72,7 +72,7 @@ def _connected(address: str) -> Client:
     try:
         from distributed import Client
     except ImportError as error:
-        raise EnvironmentFailure(f"{error}: pip install 'quorum-harness[dask]'") from error
+        raise EnvironmentFailure(f"{error}: pip install distributed") from error
     for name in logging.root.manager.loggerDict:
         if name.startswith("distributed"):  # errors that matter are reported here
             logging.getLogger(name).setLevel(logging.CRITICAL)
