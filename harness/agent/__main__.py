@@ -4,6 +4,7 @@
   started.
 - ``harness.agent cluster [FD]`` creates namespaces of its own and builds the nodes in them. It
   passes sockets to the harness over the unix socket FD.
+- ``harness.agent exported FD`` does the same, and runs each server in an exported image.
 - ``harness.agent guest`` controls servers on a machine of the user.
 - ``harness.agent hello`` prints which faults are possible on this host, and exits.
 """
@@ -34,6 +35,11 @@ def main(arguments: list[str]) -> int:
             namespaces.enter()
             passing = socket.socket(fileno=int(arguments[1])) if arguments[1:] else None
             asyncio.run(Agent(Bridge(), passing).serve())
+        elif arguments[:-1] == ["exported"]:
+            from harness.agent.exported import Exported
+
+            namespaces.enter()
+            asyncio.run(Exported(Bridge(), socket.socket(fileno=int(arguments[1]))).serve())
         elif arguments[0] == "guest":
             # Agents on this host start sooner without these.
             from harness.agent import guardian
@@ -47,7 +53,8 @@ def main(arguments: list[str]) -> int:
             sys.stdout.flush()
         else:
             log(
-                "usage: harness.agent [cluster [FD] | guest [SSH_CONNECTION [PATH [SUDO]]] | hello]"
+                "usage: harness.agent [cluster [FD] | exported FD | "
+                "guest [SSH_CONNECTION [PATH [SUDO]]] | hello]"
             )
             return 2
     except namespaces.CannotIsolate as error:

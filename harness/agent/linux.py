@@ -12,16 +12,22 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 CLONE_NEWNS = 0x00020000
+CLONE_NEWUTS = 0x04000000
+CLONE_NEWIPC = 0x08000000
 CLONE_NEWUSER = 0x10000000
 CLONE_NEWPID = 0x20000000
 CLONE_NEWNET = 0x40000000
 
+MS_RDONLY = 1
+MS_REMOUNT = 0x20
+MS_BIND = 0x1000
 MS_REC = 0x4000
 MS_PRIVATE = 0x40000
 MS_NOSUID_NODEV = 2 | 4
 MS_NOEXEC = 8
 
 _PR_SET_PDEATHSIG = 1
+_PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -102,6 +108,11 @@ def die_with_parent(number: int = 9) -> None:
         "prctl",
         _libc.prctl(ctypes.c_int(_PR_SET_PDEATHSIG), ctypes.c_ulong(number), 0, 0, 0),
     )
+
+
+def drop_capability(number: int) -> None:
+    """Takes a capability from all programs that this process executes from now on."""
+    _check("prctl", _libc.prctl(ctypes.c_int(_PR_CAPBSET_DROP), ctypes.c_ulong(number), 0, 0, 0))
 
 
 def seize(pid: int) -> None:

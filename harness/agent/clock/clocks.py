@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import platform
 import re
 import subprocess
@@ -11,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
 from typing import Any
 
 from harness.agent import machines
@@ -82,7 +82,8 @@ class NodeClock:
         def attach() -> None:
             with suppress(ToolFailed):
                 if tracer is not None:
-                    tracer.ask(["attach", [os.getpid()]])
+                    # In a new pid namespace, getpid returns a number that the tracer does not know.
+                    tracer.ask(["attach", [int(Path("/proc/self").readlink().name)]])
 
         return attach if self._skew else None
 

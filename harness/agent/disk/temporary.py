@@ -15,7 +15,6 @@ from pathlib import Path
 from harness.agent import linux
 
 _MEMORY = "/dev/shm"
-_MS_BIND = 0x1000
 
 
 @functools.cache
@@ -38,5 +37,5 @@ def _mount() -> None:
         with suppress(OSError, UnicodeError):  # Other programs remove their files at any time.
             place = Path(_MEMORY, entry.name)
             place.mkdir() if entry.is_dir() else place.touch()
-            linux.mount(str(entry), str(place), "none", _MS_BIND | linux.MS_REC)
+            linux.mount(str(entry), str(place), "none", linux.MS_BIND | linux.MS_REC)
     os.close(original)

@@ -67,8 +67,10 @@ def reap() -> None:
     """
     _children[:] = [child for child in _children if child.poll() is None]
     with suppress(ChildProcessError):
-        while os.getpid() == 1 and os.waitpid(-1, os.WNOHANG) != (0, 0):
-            pass
+        while os.getpid() == 1 and (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            for child in _children:
+                if child.pid == ended[0]:  # It has ended since the poll.
+                    child.returncode = os.waitstatus_to_exitcode(ended[1])
 
 
 async def stop(find: Find, timeout_s: float) -> bool:

@@ -21,7 +21,7 @@ from harness.runtime.docker.compose import File, image_of
 
 _NAMED, _PRIVATE = PurePosixPath("/.volumes"), PurePosixPath("/.services")
 """The sources of named volumes, and those of folders that only one container has, are in these."""
-_IN_MEMORY = "in memory"
+IN_MEMORY, A_FILE, SHARED = "in memory", "a file", "shared by nodes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +131,7 @@ def choose(
             f"--data: {one.service} and {other.service} share {one.target}, but each node needs "
             f"its own disk. Name a folder for each node: --data {one.service}:FOLDER,…"
         )
-    mounts = [replace(it, unfit="shared by nodes") if it in shared else it for it in mounts]
+    mounts = [replace(it, unfit=SHARED) if it in shared else it for it in mounts]
     return Choice(folders, mounts)
 
 
@@ -214,12 +214,12 @@ def _mounts(
             found += [
                 replace(it, service=name, writable=it.writable and mode != "ro")
                 for it in _mounts(file, folder, other, volumes_of)
-                if it.unfit != _IN_MEMORY
+                if it.unfit != IN_MEMORY
             ]
     found += [_mount(file, folder, name, it) for it in service.get("volumes") or ()]
     tmpfs = service.get("tmpfs") or ()
     for entry in [tmpfs] if isinstance(tmpfs, str) else tmpfs:
-        found.append(replace(_private(name, _path(entry.partition(":")[0])), unfit=_IN_MEMORY))
+        found.append(replace(_private(name, _path(entry.partition(":")[0])), unfit=IN_MEMORY))
     return [*{it.target: it for it in found}.values()]
 
 
@@ -236,7 +236,7 @@ def _mount(file: File, folder: Path, service: str, entry: Any) -> Mount:
     if kind == "bind":
         return _on_host(mount, bind_mounts.resolved(source, folder))
     if kind != "volume":
-        return replace(mount, unfit=_IN_MEMORY if kind == "tmpfs" else f"of the type {kind}")
+        return replace(mount, unfit=IN_MEMORY if kind == "tmpfs" else f"of the type {kind}")
     if not source:
         return mount
     volume, part = file["volumes"][source] or {}, options.get("subpath", "")
@@ -248,7 +248,7 @@ def _mount(file: File, folder: Path, service: str, entry: Any) -> Mount:
 def _why_unfit(volume: Mapping[str, Any]) -> str:
     kind = (volume.get("driver_opts") or {}).get("type")
     if kind == "tmpfs":
-        return _IN_MEMORY
+        return IN_MEMORY
     is_plain = volume.get("driver") in (None, "local") and not (kind or volume.get("external"))
     return "" if is_plain else "on external storage"
 
@@ -256,7 +256,7 @@ def _why_unfit(volume: Mapping[str, Any]) -> str:
 def _on_host(mount: Mount, path: Path) -> Mount:
     if bind_mounts.belongs_to_system(path) or not path.name:
         return replace(mount, unfit="part of the host's system")
-    unfit = "a file" if bind_mounts.is_file(path) else ""
+    unfit = A_FILE if bind_mounts.is_file(path) else ""
     return replace(mount, source=PurePosixPath("/", *path.parts[1:]), unfit=unfit)
 
 

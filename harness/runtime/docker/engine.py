@@ -211,9 +211,24 @@ class Engine:
         return [*(self._image_settings(tag).get("Cmd") or ())]
 
     def _image_settings(self, tag: str) -> Mapping[str, Any]:
-        with suppress(NotFound), _errors_named(f"inspecting image {tag}"):
-            return self._api.inspect_image(tag).get("Config") or {}
+        with suppress(NotFound):
+            return self.inspect_image(tag).get("Config") or {}
         return {}
+
+    def inspect_image(self, tag: str) -> Mapping[str, Any]:
+        """The engine's description of an image (Docker Engine API, "Inspect an image")."""
+        with _errors_named(f"inspecting image {tag}"):
+            return dict(self._api.inspect_image(tag))
+
+    def export(self, image: str, to: IO[bytes], labels: Mapping[str, str]) -> None:
+        """Writes the files of an image as a tar archive. No program of the image runs."""
+        with _errors_named(f"exporting image {image}"):
+            made = self._api.create_container(image, ["-"], labels=dict(labels))["Id"]
+        try:
+            with _errors_named(f"exporting image {image}"):
+                to.writelines(self._api.export(made))
+        finally:
+            self.remove(made)
 
     def fill(self, image: str, folders: Mapping[str, str], labels: Mapping[str, str]) -> None:
         """Copies files of an image into those folders of the engine's host that are empty.

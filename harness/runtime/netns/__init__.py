@@ -83,6 +83,7 @@ class NetnsRuntime:
     """Implements :class:`~harness.core.cluster.Runtime`."""
 
     name = "netns"
+    _agent_mode = "cluster"
 
     def missing(self) -> str | None:
         """The reason why this runtime does not work here. None if it works.
@@ -112,12 +113,14 @@ class NetnsRuntime:
             passed, channel = (stack.enter_context(ours) for ours, _ in pairs)
             with pairs[0][1] as first, pairs[1][1] as second:
                 inherited = first.fileno(), second.fileno()
-                command = agent_command(sys.executable, HARNESS, "cluster", str(inherited[0]))
+                command = agent_command(
+                    sys.executable, HARNESS, self._agent_mode, str(inherited[0])
+                )
                 agent = Agent(await SubprocessTransport.start(command, inherited), passed)
             stack.push_async_callback(agent.close)
             if request.disks:
                 stack.push_async_callback(disks.save_listing, agent, request.folder)
-            await agent.start()
+            await self._start_agent(agent, request)
             cluster = await _build(agent, request, homes)
             if client_network.is_wanted(request):
                 await agent.request("clients", channel=inherited[1])
@@ -127,6 +130,9 @@ class NetnsRuntime:
                 )
             async with cluster.forwarder.running(cluster.dial, cluster.client_network):
                 yield cluster
+
+    async def _start_agent(self, agent: Agent, request: Provision) -> None:  # noqa: ARG002
+        await agent.start()
 
     def leftovers(self) -> Sequence[str]:
         """The empty cgroups of killed runs.

@@ -1,0 +1,227 @@
+"""Turns a Compose file into a project that runs without Docker."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+import signal
+import stat
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+from harness.agent.servers.containers import DISKS, Owner, Service
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.protocols import Containers
+from harness.runtime.docker import bind_mounts, compose, compose_data, compose_nodes, data_folders
+from harness.runtime.docker.compose import File
+from harness.runtime.docker.data_folders import A_FILE, IN_MEMORY, SHARED, Mount
+from harness.runtime.docker.engine import Engine
+from harness.runtime.docker.hostbase import PATH
+from harness.runtime.exported import features, images
+from harness.runtime.exported.project import Project
+
+_CAPABILITIES = (
+    "CHOWN* DAC_OVERRIDE* DAC_READ_SEARCH FOWNER* FSETID* KILL* SETGID* SETUID* SETPCAP* "
+    "LINUX_IMMUTABLE NET_BIND_SERVICE* NET_BROADCAST NET_ADMIN NET_RAW* IPC_LOCK IPC_OWNER "
+    "SYS_MODULE SYS_RAWIO SYS_CHROOT* SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE "
+    "SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD* LEASE AUDIT_WRITE* AUDIT_CONTROL SETFCAP* "
+    "MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF "
+    "CHECKPOINT_RESTORE"
+)
+"""In the order of linux/capability.h. Docker grants those with a star by default."""
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+
+
+def export(containers: Containers, names: Sequence[str], cache: Path) -> Project:
+    """Builds or finds the images of a Compose file, and unpacks the new ones into ``cache``.
+
+    ``names`` are the nodes that the user chose, if any.
+
+    Raises:
+        UsageError: the file is wrong, or uses a feature that is not supported.
+        EnvironmentFailure: Docker, Compose or an image is missing.
+    """
+    if containers.upgrade or not containers.compose:
+        flag = "--upgrade IMAGE" if containers.compose else "--containers"
+        raise UsageError(f"{flag} works only in Docker. Remove it, or pass --runtime docker.")
+    whole, folder = compose.read(containers.compose), Path(containers.compose).resolve().parent
+    if not (nodes := compose.nodes(whole, names)):
+        raise UsageError(f"{containers.compose} has no services.")
+    file = _active_part(whole, nodes)
+    features.check(file)
+    with closing(Engine.connect()) as engine:
+        found = _images(engine, whole, containers.compose, [*file["services"]])
+        choice = data_folders.choose(file, folder, nodes, containers.data, engine.image_volumes)
+        for it in choice.mounts:
+            if it.unfit not in ("", A_FILE, IN_MEMORY, SHARED):
+                raise features.refusal(it.service, f"the mount {it.target} ({it.unfit})")
+        moved = data_folders.redirected(file, choice, _on_disk)
+        on_disks = data_folders.choose(moved, folder, (), (), engine.image_volumes).mounts
+        preparers, services = compose_data.preparers(file, choice), {}
+        for name, image in found.items():
+            unpacked = images.provide(engine, image["Id"], cache)
+            mounts = choice.mounts if name in preparers else on_disks
+            services[name] = _service(file, name, unpacked, image.get("Config") or {}, mounts)
+    volumes = [it for it in (*choice.mounts, *choice.all) if it.unfit in ("", SHARED)]
+    return Project(
+        nodes=nodes,
+        why_nodes="" if names else compose_nodes.choose(whole["services"]).why,
+        lacks_data=choice.refusal(),
+        about_data=choice.describe(),
+        services=services,
+        binds=_binds(file, folder),
+        volumes=tuple(map(_volume, sorted(volumes, key=lambda it: it.service not in preparers))),
+        data={
+            node: tuple((str(it.source), _on_disk(it)) for it in folders)
+            for node, folders in choice.folders.items()
+        },
+        preparers=tuple(preparers),
+        observers=tuple(it for it in compose_nodes.sentinels(file["services"]) if it not in nodes),
+        ports=tuple((port, *to) for port, to in sorted(compose.published_ports(file).items())),
+    )
+
+
+def _active_part(file: File, nodes: Sequence[str]) -> File:
+    active = {name: it for name, it in file["services"].items() if compose_nodes.is_active(it)}
+    for name in (*nodes, *(it for one in active for it in compose_data.needs(file, one))):
+        if name not in active:
+            raise UsageError(f"The profile of service {name} is not active. Set COMPOSE_PROFILES.")
+    return file | {"services": active}
+
+
+def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str, Any]:
+    providing = compose.provide_images(file, path, names, engine.has_image)
+    with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
+        if error := pool.submit(asyncio.run, providing).result():
+            raise EnvironmentFailure(f"Cannot build or pull the images of {path}: {error}")
+    found = {name: engine.inspect_image(compose.image_of(file, name)) for name in names}
+    machine = os.uname().machine
+    for name, image in found.items():
+        if image["Architecture"] != _ARCHITECTURES.get(machine, machine):
+            raise features.refusal(name, f"an image for {image['Architecture']}")
+    return found
+
+
+def _on_disk(folder: Mount) -> str:
+    return compose_data.place(DISKS, folder)
+
+
+def _volume(mount: Mount) -> tuple[str, str, str, int]:
+    # A server would have created a missing folder itself, so it must be able to write there.
+    mode = 0o777 if mount.added else 0o755
+    return mount.service, str(mount.target) if mount.from_image else "", str(mount.source), mode
+
+
+def _binds(file: File, folder: Path) -> dict[str, tuple[Owner, ...]]:
+    """The outermost bind mounts that exist."""
+    paths = [it.path for it in bind_mounts.sources(file, folder) if it.exists]
+
+    def walk(path: Path) -> Iterator[Path]:
+        yield path
+        # The whole project may be large, and each run adds its results to it.
+        if path.is_dir() and not path.is_symlink() and not folder.is_relative_to(path):
+            for entry in path.iterdir():
+                yield from walk(entry)
+
+    try:
+        found = sorted({it: it.lstat() for path in paths for it in walk(path)}.items())
+    except OSError as error:
+        raise EnvironmentFailure(f"Cannot read a bind mount: {error}") from None
+    return {
+        str(top): tuple(
+            (str(path.relative_to(top)), it.st_uid, it.st_gid, stat.S_IMODE(it.st_mode))
+            for path, it in found
+            if path.is_relative_to(top) and (it.st_uid or it.st_gid)
+            if stat.S_ISDIR(it.st_mode) or stat.S_ISREG(it.st_mode)
+        )
+        for top in paths
+        if {*paths}.isdisjoint(top.parents)
+    }
+
+
+def _service(
+    file: File, name: str, unpacked: Path, image: Mapping[str, Any], mounts: Sequence[Mount]
+) -> Service:
+    """Combines the settings of a service with those of its image."""
+    own = _unescaped(file["services"][name])
+    entrypoint = _words(own.get("entrypoint", image.get("Entrypoint")))
+    command = _words(own.get("command", None if "entrypoint" in own else image.get("Cmd")))
+    if not entrypoint + command:
+        raise UsageError(f"Service {name} has no command. Add one to the Compose file.")
+    hostname = own.get("hostname", name)
+    aliases = [it for net in features.networks_of(own).values() for it in net.get("aliases", ())]
+    environment = {"PATH": PATH, "HOSTNAME": hostname}
+    environment.update(it.partition("=")[::2] for it in image.get("Env") or ())
+    environment.update((key, str(it)) for key, it in own.get("environment", {}).items())
+    return Service(
+        image=str(unpacked),
+        entrypoint=entrypoint,
+        command=command,
+        environment=environment,
+        working_dir=own.get("working_dir") or image.get("WorkingDir") or "/",
+        user=str(own.get("user") or image.get("User") or ""),
+        names=tuple(dict.fromkeys([hostname, name, own.get("container_name", name), *aliases])),
+        mounts=tuple(
+            ("" if it.unfit == IN_MEMORY else str(it.source), str(it.target), it.writable)
+            for it in sorted(mounts, key=lambda it: it.target)
+            if it.service == name
+        ),
+        needs=compose_data.needs(file, name),
+        health=_health(own.get("healthcheck", {}), image),
+        restart=own.get("restart") or "no",
+        stop_signal=_signal(name, own.get("stop_signal") or image.get("StopSignal") or "TERM"),
+        init=bool(own.get("init")),
+        capabilities=_capabilities(own),
+        limits={
+            f"RLIMIT_{key.upper()}": (it["soft"], it["hard"]) if isinstance(it, dict) else (it, it)
+            for key, it in own.get("ulimits", {}).items()
+        },
+    )
+
+
+def _unescaped(value: Any) -> Any:
+    """Replaces Compose's ``$$`` by ``$``, and leaves out the keys without a value."""
+    if isinstance(value, dict):
+        return {key: _unescaped(it) for key, it in value.items() if it is not None}
+    if isinstance(value, list):
+        return [*map(_unescaped, value)]
+    return value.replace("$$", "$") if isinstance(value, str) else value
+
+
+def _words(command: str | list[str] | None) -> tuple[str, ...]:
+    try:
+        words = tuple(shlex.split(command) if isinstance(command, str) else command or ())
+    except ValueError as error:
+        raise UsageError(f"Cannot read the command {command!r}: {error}") from None
+    return () if words == ("",) else words
+
+
+def _health(check: Mapping[str, Any], image: Mapping[str, Any]) -> tuple[str, ...]:
+    test = check.get("test") or (image.get("Healthcheck") or {}).get("Test") or ["NONE"]
+    kind, *words = ["CMD-SHELL", test] if isinstance(test, str) else test
+    shell = (image.get("Shell") or ("/bin/sh", "-c")) if kind == "CMD-SHELL" else ()
+    return () if check.get("disable") else (*shell, *words)
+
+
+def _signal(service: str, name: str) -> int:
+    try:
+        return int(name if name.isdigit() else signal.Signals[f"SIG{name.removeprefix('SIG')}"])
+    except KeyError:
+        raise features.refusal(service, f"the stop signal {name}") from None
+
+
+def _capabilities(service: File) -> tuple[int, ...]:
+    added, dropped = (
+        {it.upper().removeprefix("CAP_") for it in service.get(key, ())}
+        for key in ("cap_add", "cap_drop")
+    )
+
+    def is_granted(word: str) -> bool:
+        is_usual = "ALL" in added or (word.endswith("*") and "ALL" not in dropped)
+        return (name := word.rstrip("*")) in added or (is_usual and name not in dropped)
+
+    return tuple(at for at, it in enumerate(_CAPABILITIES.split()) if is_granted(it))
