@@ -75,11 +75,11 @@ def compare(seed: int, f: str, deletes: float, overlap: int) -> tuple[bool, bool
 @given(seed=st.integers(0, 2**32))
 def test_the_check_agrees_with_the_oracle(f: str, deletes: float, overlap: int, seed: int) -> None:
     found, wrong = compare(seed, f, deletes, overlap)
-    # Deletes look alike, and the check does not try every way to tell them apart.
-    assert found <= wrong if deletes else found == wrong
+    assert found == wrong
 
 
 @pytest.mark.parametrize("f", ["watch", "listen"])
-def test_few_violations_with_deletes_are_missed(f: str) -> None:
-    verdicts = [compare(seed, f, 0.4, seed % 4) for seed in range(1000)]
-    assert verdicts.count((False, True)) < 0.05 * verdicts.count((True, True))
+@pytest.mark.parametrize("count", [1000, pytest.param(15_000, marks=pytest.mark.soak)])
+def test_violations_with_deletes_are_found(f: str, count: int) -> None:
+    verdicts = {compare(seed, f, 0.4, seed % 4) for seed in range(count)}
+    assert verdicts == {(False, False), (True, True)}

@@ -9,12 +9,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from heapq import heappop, heappush
 from itertools import accumulate, pairwise
 from typing import cast
 
 from harness.checker.anomalies.results import Uncheckable
-from harness.checker.watches import findings
+from harness.checker.watches import deletes, findings
 from harness.checker.watches.findings import NEAR, caller, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
@@ -143,23 +142,22 @@ class EventLog:
                     yield self._wrong_event(findings.REORDERED, place, how, proof)
 
     def _wrong_deletes(self) -> Iterator[Anomaly]:
-        """Gives each delete in the log the call that ends first among those that can be its own."""
-        later = self._key.deletes[::-1]
-        ends: list[int] = []
-        for place, (_, value) in enumerate(self._log):
-            if value is not None:
-                continue
-            while later and later[-1].start <= self._closes[place]:
-                heappush(ends, end_of(later.pop()))
-            while ends and ends[0] < self._opens[place]:
-                heappop(ends)
-            if ends:
-                heappop(ends)
-            else:
-                how = "but no call of delete can have taken effect there"
-                around = filter(None, self._writes[max(0, place - 1) : place + 2])
-                proof = [*around, self._witnesses[place]]
-                yield self._wrong_event(findings.PHANTOM, place, how, proof)
+        if not (places := [place for place, it in enumerate(self._log) if it[1] is None]):
+            return
+        calls = [(it.start, end_of(it)) for it in self._key.deletes]
+        windows = [(self._opens[it], self._closes[it]) for it in places]
+        if not (wrong := deletes.unmatched(windows, calls)):
+            narrow = deletes.narrowed(windows, calls)
+            wrong = deletes.unmatched(narrow, calls)[:1] if narrow != windows else []
+        for place in (places[it] for it in wrong):
+            how = "but no call of delete can have taken effect there"
+            around = filter(None, self._writes[max(0, place - 1) : place + 2])
+            yield self._wrong_event(findings.PHANTOM, place, how, [*around, self._witnesses[place]])
+        if not wrong:  # The times of the deletes also limit those of the gaps around them.
+            for place, window in zip(places, narrow, strict=True):
+                self._opens[place + 1], self._closes[place] = window
+            self._opens = [*accumulate(self._opens, max)]
+            self._closes = [*accumulate(reversed(self._closes), min)][::-1]
 
     def _missed_by_all(self) -> Iterator[Anomaly]:
         """A change without an event needs a gap that no watch has crossed.
@@ -169,8 +167,8 @@ class EventLog:
         unseen = [it for it in self._key.acknowledged_writes if it.call.value not in self.values]
         unwatched = [gap for gap, call in enumerate(self._crossed) if call is None]
         empty = [0, *(gap for gap, it in enumerate(self._log, 1) if it[1] is None)]
-        deletes = self._key.acknowledged_deletes
-        for changes, gaps in ((unseen, unwatched), (deletes, sorted(unwatched + empty))):
+        deleted = self._key.acknowledged_deletes
+        for changes, gaps in ((unseen, unwatched), (deleted, sorted(unwatched + empty))):
             for it in changes:
                 first = bisect_left(self._closes, it.start)
                 if self._opens[gaps[bisect_left(gaps, first)]] > end_of(it):
@@ -191,7 +189,8 @@ class EventLog:
         texts.insert(gap - first, "")
         cells = tuple(Cell(at, it, not it) for at, it in enumerate(texts, first + 1))
         made = Row(caller(missed), (Cell(gap + 1, missed.words()),), missed.index)
-        proof = [missed, self._key.writes[self._log[later][1]], *calls]
+        began = (it for it in self._key.deletes if it.start == self._opens[later + 1])
+        proof = [missed, self._writes[later] or next(began), *calls]
         return pictured(findings.MISSED, sentence, proof, "change", [made, Row("watchers", cells)])
 
     def _stuck(self, patience: Patience) -> Iterator[Anomaly]:

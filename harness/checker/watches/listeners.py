@@ -57,10 +57,11 @@ class Listeners:
         recent: deque[Value] = deque(maxlen=NEAR)
         passed: set[Value] = set()
         newest: tuple[Operation, ...] = ()  # the change that began last, and who received it
+        used = -1  # The listener has seen the delete with this place, or one that began later.
         for call in calls:
             if call.index not in self._continued:
                 recent.clear()
-                passed, newest = set(), ()
+                passed, newest, used = set(), (), -1
             for value in _values(call):
                 if value == (recent[-1] if recent else None):
                     continue
@@ -68,9 +69,11 @@ class Listeners:
                 if value is not None and (phantom := self._key.why_phantom(value, call)):
                     return _received(findings.PHANTOM, recent, *phantom)
                 since_ns = newest[0].start if newest else -FOREVER
-                made = self._delete(since_ns, call) if value is None else self._key.writes[value]
+                if value is None:
+                    used = max(used + 1, bisect_left(self._delete_ends, since_ns))
+                made = self._delete(used, call) if value is None else self._key.writes[value]
                 if made is None:
-                    how = f"but no delete can have followed {newest[0].words()}"
+                    how = f"but no further delete can have followed {newest[0].words()}"
                     return _received(findings.PHANTOM, recent, how, [*newest, call])
                 if self._stored[value] < since_ns:
                     how = f"after the newer {newest[0].words()}"
@@ -83,9 +86,9 @@ class Listeners:
                     newest = made, call
         return None
 
-    def _delete(self, since_ns: int, call: Operation) -> Operation | None:
-        """The first delete that can have taken effect between a time and the end of a call."""
-        place, deletes = bisect_left(self._delete_ends, since_ns), self._key.deletes
+    def _delete(self, place: int, call: Operation) -> Operation | None:
+        """The delete with a place in the order of calls, if it began before a call ended."""
+        deletes = self._key.deletes
         fits = place < len(deletes) and deletes[place].start <= end_of(call)
         return deletes[place] if fits else None
 
