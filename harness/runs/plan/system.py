@@ -101,7 +101,8 @@ class System(Hosting):
             self.caller = client_class(app, cast(type, self.caller))
         model = getattr(workload, "model", None)
         spec = replace(self.spec, **self._implied(model))
-        self.target = self._target(spec, model, probe_of(workload))
+        self._new_target = partial(self._target, spec, model, probe_of(workload))
+        self.target = self._new_target()
         self.spec = replace(spec, target=self.target.name)
         self._workloads: dict[str, list[str]] = {}
 
@@ -278,24 +279,27 @@ class System(Hosting):
 
         def fits(name: str) -> bool:
             try:
-                workload = make_workload(replace(self.spec, workload=name), self.target)
+                # A target knows only the functions that were registered before it was made.
+                has_new = getattr(plugins.workload(name), "defines", ())
+                target = self._new_target() if has_new else self.target
+                workload = make_workload(replace(self.spec, workload=name), target)
                 checks_for_promise(promise, workload.checkers)
             except HarnessError:
                 return False
-            return not self._lacking(workload)
+            return not self._lacking(workload, target)
 
         if promise not in self._workloads:  # A search asks for each of its runs.
             self._workloads[promise] = [*filter(fits, plugins.found("workloads"))]
         return self._workloads[promise]
 
-    def _lacking(self, workload: Workload) -> list[str]:
+    def _lacking(self, workload: Workload, target: Target) -> list[str]:
         """The functions that a workload always calls, and that the client lacks."""
         needed = workload.functions - getattr(workload, "optional", frozenset())
-        return sorted(needed - getattr(self.target, "functions", needed))
+        return sorted(needed - getattr(target, "functions", needed))
 
     def require_functions(self, workload: Workload) -> None:
         """Raises EnvironmentFailure if the client cannot run a workload."""
-        if missing := self._lacking(workload):
+        if missing := self._lacking(workload, self.target):
             able = " or ".join(self.workloads(LINEARIZABLE))
             use = f"Use --workload {able}." if able else "No workload here can test it."
             raise EnvironmentFailure(

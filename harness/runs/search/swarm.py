@@ -33,6 +33,8 @@ WORKLOADS = (
     *("register", "register", "set", "append", "counter"),
     *("cas-register", "queue", "lock", "bank", "unique-ids"),
 )
+STREAMS = ("log", "watch")
+"""Few clients can run these. They are drawn separately, so other systems' seeds do not change."""
 TRANSACTIONS = {
     "txn_length": (2, 4, 4, 8),
     "txn_keys": (2, 4, 8, 8, 32),
@@ -58,7 +60,7 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
 
     The copy has at least one of the given nemeses. Options of the target that the user has set are
     not changed. A workload of transactions stays, and the seed chooses the ``--txn-*`` options that
-    the user has not set.
+    the user has not set. The workloads ``log`` and ``watch`` stay too.
 
     Args:
         nemeses: whether the seed also chooses among the nemeses, and their intensity.
@@ -67,9 +69,7 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     # Every value is always drawn, so that one choice cannot change the next.
     nodes, concurrency = rng.choice(NODES), rng.choice(CONCURRENCY)
     rate, election, workload = rng.choice(RATES), rng.choice(ELECTIONS), rng.choice(WORKLOADS)
-    if workload not in (workloads := system.workloads(spec.promise)):
-        others = [it for it in WORKLOADS if it in workloads] or [spec.workload]
-        workload = derive(spec.seed, "swarm/workload").choice(others)
+    workload = _workload(spec, workload, system.workloads(spec.promise))
     intensity = rng.choice(INTENSITIES)
     burst = derive(spec.seed, "swarm/burst").choice(BURSTS)
     if derive(spec.seed, "swarm/closed").random() < CLOSED:
@@ -95,6 +95,17 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
         intensity=intensity,
         options=(*spec.options, *options),
     )
+
+
+def _workload(spec: RunSpec, drawn: str, possible: list[str]) -> str:
+    if spec.workload in STREAMS:
+        return spec.workload
+    usual, streams = ([it for it in some if it in possible] for some in (WORKLOADS, STREAMS))
+    if streams and (one := derive(spec.seed, "swarm/streams").choice(usual + streams)) in streams:
+        return one
+    if drawn in possible:
+        return drawn
+    return derive(spec.seed, "swarm/workload").choice(usual or [spec.workload])
 
 
 def _shape(spec: RunSpec) -> dict[str, Any]:

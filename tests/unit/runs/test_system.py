@@ -6,6 +6,7 @@ import shlex
 from dataclasses import replace
 from itertools import combinations
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -156,6 +157,18 @@ def test_a_wrong_option_is_reported_before_a_missing_docker(wrong, monkeypatch):
         prepare(spec_of("--compose x.yml --client c.py"))
     with pytest.raises(UsageError):
         prepare(spec_of(f"--compose x.yml --client c.py {wrong}"))
+
+
+@pytest.mark.parametrize(
+    ("option", "expected"), [("", {"register", "log", "watch"}), ("--workload log", {"log"})]
+)
+def test_swarm_chooses_logs_and_watches_if_the_client_has_them(option, expected):
+    more = (f"    def {it}(self, key, value): ...\n" for it in ("send", "poll", "watch"))
+    Path("streams.py").write_text(CLIENT + "".join(more))
+    with patch.dict("harness.core.operations._table"):
+        system = System(spec_of(f"--server x --client streams.py {option}"))
+        specs = [swarm(replace(system.spec, seed=it), system) for it in range(30)]
+    assert {it.workload for it in specs} - {"cas-register"} == expected
 
 
 def test_swarm_keeps_an_option_that_was_set_to_its_default():
