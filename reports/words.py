@@ -212,7 +212,9 @@ def spec_command(spec: RunSpec) -> str:
             continue  # A copied command must ask again. The hosts are the nodes.
         derived = declared.name == "target" and (spec.client or spec.sql)
         derived = derived or (declared.name == "client" and value == spec.workload)
-        if not derived and (option.always or value != declared.default):
+        # Only a time limit that the user has set applies to a consumer group.
+        is_promise = declared.name == "recovery_timeout_s" and declared.name in spec.given
+        if not derived and (option.always or is_promise or value != declared.default):
             words += _arguments(option, value)
     return clean(shlex.join(words))
 

@@ -380,7 +380,7 @@ STUCK_CONSUMER, UNDELIVERED_RECORD = _group(
     Severity.OTHER,
     "did not deliver records",
     ("stuck consumer", "Without a fault, polls kept returning nothing although there was more."),
-    ("undelivered record", "A record is in the log, but no member of the consumer group got it."),
+    ("undelivered record", "No member of the consumer group got a record in time."),
 )
 # Anomalies of transactions have the names that Elle and Adya use.
 GARBAGE_READ, DUPLICATE_ELEMENTS, G1A, G1B, DIRTY_UPDATE, FUTURE_READ, PREDICATE_MISMATCH = _group(

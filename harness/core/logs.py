@@ -43,8 +43,9 @@ _prepare = partial(Function, result=False, changes=False)
 _other = partial(Function, argument=True, changes=True, session=True, shows_writes=False)
 FUNCTIONS = (
     Function(SEND, argument=True, result=True, changes=True, numbers=True),
-    _read(POLL, argument=True),
-    _read(CONSUME, argument=False),
+    # Drivers fetch records ahead, and many return none while they have no connection.
+    _read(POLL, argument=True, local=True),
+    _read(CONSUME, argument=False, local=True),
     _read(COMMITTED, argument=False),
     _other(COMMIT, result=False),
     _other(TRANSACT, result=True, numbers=True, spread=True),

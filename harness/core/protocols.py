@@ -729,6 +729,8 @@ class Evidence:
     """A check can pass a proven violation to this before it explains it, so that it is stored."""
     application: Application | None = None
     """The user's own operations, if they were the workload."""
+    promised_recovery_s: float | None = None
+    """The value of ``--recovery-timeout``, if the user has set it."""
 
 
 class Checker(Protocol):

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.store import load_evidence
 from tests.cli.commands import harness, harness_process, last_json, need
 from tests.packages import need_file
 from tests.systems.test_examples import run
@@ -49,6 +50,7 @@ def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
         *("--time-limit", "1", "--rate", "500", "--recovery-timeout", "5", "--json"),
         cwd=tmp_path,
     )
+    assert load_evidence(tmp_path / "runs/latest").promised_recovery_s == 5
     # On a busy machine, so short a run is inconclusive. Its check still has a verdict.
     result = last_json(done)["checkers"]["log" if workload == "kafka" else "strict-serializable"]
     assert result["verdict"] == ("invalid" if bug else "valid"), done.stdout

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 from harness.checker.logs.check import LogCheck
 from harness.core import findings
 from harness.core.errors import UsageError
-from harness.core.operations import Call, History
+from harness.core.operations import Call, History, Outcome
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
 from harness.core.verdict import CheckResult, Verdict
@@ -23,11 +24,13 @@ from harness.engine.final_reads import FinalReads
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.journal import Journal
 from harness.reports import sequence
+from harness.runs.judge.adequacy import adequacy
 from harness.runtime.sim.loop import SimLoop
 from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.log import Log
 from tests.logs.broker import Broker
+from tests.unit.check.make import fault, operation, record
 
 NODES = ("n1", "n2")
 UNUSED: Any = None
@@ -116,8 +119,9 @@ def history(
         return runner.run(run())
 
 
-def check(recorded: History, *faults: Any) -> CheckResult:
-    return LogCheck().check(Evidence(recorded, faults=faults), Limits())
+def check(recorded: History, *faults: Any, promised_s: float | None = 30) -> CheckResult:
+    evidence = Evidence(recorded, faults=faults, promised_recovery_s=promised_s)
+    return LogCheck().check(evidence, Limits())
 
 
 @settings(max_examples=10, derandomize=True, deadline=None)
@@ -154,7 +158,42 @@ def test_each_bug_is_found_and_named(bug: str, kind: str) -> None:
 
 @pytest.mark.parametrize("bug", ["full", "tears", "forgets-commits", "acks-early"])
 def test_what_may_only_be_late_is_undecided(bug: str) -> None:
-    assert check(history(Broker(bug), recovery_s=3)).verdict is Verdict.UNKNOWN
+    assert check(history(Broker(bug), recovery_s=3), promised_s=3).verdict is Verdict.UNKNOWN
+
+
+class SlowGroup(Broker):
+    """Keeps its records for a lost member for 45 s."""
+
+    until: float = 0
+
+    def deliver(self, key: str, done: int) -> Any:
+        now = asyncio.get_running_loop().time()
+        self.until = self.until or now + 45
+        return super().deliver(key, done) if now > self.until else (0, [])
+
+
+@pytest.mark.parametrize(
+    ("promised_s", "verdict"), [(None, Verdict.UNKNOWN), (30, Verdict.INVALID), (60, Verdict.VALID)]
+)
+def test_only_the_user_limits_redelivery(promised_s: float | None, verdict: Verdict) -> None:
+    result = check(history(SlowGroup(), recovery_s=promised_s or 30), promised_s=promised_s)
+    words = result.anomalies[0].sentence if result.anomalies else result.reason
+    assert (result.verdict, "--recovery-timeout" in words) == (verdict, promised_s != 60)
+
+
+def test_a_lost_answer_restarts_the_time_for_redelivery() -> None:
+    calls = [*history(SlowGroup()).operations]
+    place = next(at for at, it in enumerate(calls) if it.start > 20 * SECOND)
+    calls[place] = replace(calls[place], outcome=Outcome.FAIL, result=None)
+    assert check(History(calls)).verdict is Verdict.UNKNOWN
+
+
+@pytest.mark.parametrize("f", ["poll", "consume"])
+@pytest.mark.parametrize("records", [(), ((0, 1),)])
+def test_empty_polls_during_faults_test_nothing(f: str, records: Any) -> None:
+    sends = [operation("send", it, 300, 310) for it in range(10)]
+    polls = [replace(operation(f, 0, 110, 120), result=records)] * 40
+    assert adequacy(record([*polls, *sends], [fault("F1")])).adequate == bool(records)
 
 
 def test_a_node_that_never_catches_up_has_stuck_consumers() -> None:
@@ -165,8 +204,8 @@ def test_a_node_that_never_catches_up_has_stuck_consumers() -> None:
 def test_a_fault_excuses_a_consumer_that_is_stuck_during_the_load() -> None:
     recorded = history(Broker(), lag_s=95, load_s=100)
     assert {it.kind for it in check(recorded).anomalies} == {findings.STUCK_CONSUMER}
-    fault = SimpleNamespace(asked_ns=0, ended_ns=70 * SECOND)
-    assert check(recorded, fault).verdict is Verdict.VALID
+    long = SimpleNamespace(asked_ns=0, ended_ns=70 * SECOND)
+    assert check(recorded, long).verdict is Verdict.VALID
 
 
 def test_a_function_that_never_works_does_not_pass() -> None:

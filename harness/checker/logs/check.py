@@ -15,14 +15,12 @@ from harness.checker.logs.facts import Facts, Flaw
 from harness.checker.logs.polls import Polls
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core import findings, logs
-from harness.core.columns import FOREVER, of_form, samples
+from harness.core.columns import FOREVER, Columns, of_form, samples
 from harness.core.faults import FaultRecord
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.replicas import SETTLED_NS
 from harness.core.service import LEAST_CALLS
-from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 
@@ -37,25 +35,40 @@ class LogCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs the check. Apart from sorting offsets, its time is linear in the records."""
         with gc_disabled():
-            budget, operations = Budget(limits), evidence.history.operations
+            # They outlive the facts, because freeing them in this order is faster than log by log.
+            budget, operations = Budget(limits), _objects(evidence.history)
             try:
-                facts = Facts(operations, budget)
+                return self._judge(Facts(operations, budget), evidence, budget)
             except LimitReached as reached:
                 words = f"gave up after {reached.words}"
                 return CheckResult(self.name, Verdict.UNKNOWN, words, limit=reached.words)
-            records = sum(len(it.places) for it in facts.values())
-            scope = f"{counted(records, 'record')} of {counted(len(facts), 'log')}"
-            doubts: list[str] = []
-            found = flaws(facts, evidence.faults if self.knows_faults else None, doubts, budget)
-            figures = {"records": records, "keys": len(facts)}
-            result = result_of(self.name, _explained(found, facts), scope, None, figures)
-            if result.verdict is Verdict.VALID and (why := _doubt(operations, facts, doubts)):
-                return result_of(self.name, (), scope, why, figures)
-            return result
+
+    def _judge(self, facts: Facts, evidence: Evidence, budget: Budget) -> CheckResult:
+        records = sum(len(it.places) for it in facts.values())
+        scope = f"{counted(records, 'record')} of {counted(len(facts), 'log')}"
+        doubts: list[str] = []
+        faults = evidence.faults if self.knows_faults else None
+        found = flaws(facts, faults, evidence.promised_recovery_s, doubts, budget)
+        figures = {"records": records, "keys": len(facts)}
+        result = result_of(self.name, _explained(found, facts), scope, None, figures)
+        operations = evidence.history.operations
+        if result.verdict is Verdict.VALID and (why := _doubt(operations, facts, doubts)):
+            return result_of(self.name, (), scope, why, figures)
+        return result
+
+
+def _objects(history: History) -> Sequence[Operation]:
+    """Makes the operations at once, so that equal records are one object."""
+    operations = history.operations
+    return operations.make(operations.rows) if isinstance(operations, Columns) else operations
 
 
 def flaws(
-    facts: Facts, faults: Sequence[FaultRecord] | None, doubts: list[str], budget: Budget
+    facts: Facts,
+    faults: Sequence[FaultRecord] | None,
+    recovery_s: float | None,
+    doubts: list[str],
+    budget: Budget,
 ) -> Iterator[Flaw]:
     """All violations. Adds to ``doubts`` what may be one, or only late."""
     calm_since = None if faults is None else partial(_calm_since, faults)
@@ -67,14 +80,14 @@ def flaws(
         yield from sends.wrong_records(log)
         yield from sends.reordered_sends(log)
         yield from polls.flaws(calm_since)
-        yield from groups.undelivered(log, doubts)
+        yield from groups.undelivered(log, recovery_s, doubts)
         yield from groups.wrong_commits(log, doubts)
     yield from sends.circular_reads(facts)
 
 
 def losses(history: History, budget: Budget) -> Iterator[Loss]:
     """The acknowledged sends that each log has lost."""
-    facts = Facts(history.operations, budget)
+    facts = Facts(_objects(history), budget)
     for log in facts.values():
         lost = [it for it in Polls(facts, log).lost.values() if it.kind == findings.LOST_RECORD]
         senders = (log.senders[it.value] for it in lost)
@@ -114,6 +127,6 @@ def _doubt(operations: Sequence[Operation], facts: Facts, doubts: list[str]) -> 
         len(it.places) + len(it.unplaced) - len(it.kept if has_end else it.readers)
         for it in facts.values()
     ):
-        doubts = [f"no {'final ' * has_end}poll returned {unread:,} of the records"]
-    rule = f"This is a violation only after {SETTLED_NS // SECOND} s of answered final reads"
-    return f"{doubts[0]}. {rule}" if doubts else ""
+        words = f"no {'final ' * has_end}poll returned {unread:,} of the records"
+        return f"{words}. {groups.ONLY_LATE}"
+    return doubts[0] if doubts else ""

@@ -38,8 +38,8 @@ _SENTENCES = {
     findings.REORDERED_SENDS: "{who} sent {record} after its record at offset {other}",
     findings.STUCK_CONSUMER: "{who} got nothing for {waited}, although another consumer had got "
     "{record}",
-    findings.UNDELIVERED_RECORD: "no member of the group got {record}, although they waited for "
-    "{waited} at the end",
+    findings.UNDELIVERED_RECORD: "no member of the group got {record} within "
+    "--recovery-timeout, although they asked for {waited} at the end",
 }
 _ABSENT = (
     findings.LOST_RECORD,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 from itertools import filterfalse
@@ -10,7 +11,6 @@ from typing import Any, NamedTuple, TypeAlias
 
 from harness.checker.search.limits import Budget
 from harness.core import findings, logs
-from harness.core.columns import Columns
 from harness.core.errors import UsageError
 from harness.core.logs import COMMIT, COMMITTED, CONSUME, POLL, SEND, TRANSACT
 from harness.core.operations import FIRST_FINAL, Operation, Outcome
@@ -20,7 +20,9 @@ Records: TypeAlias = tuple[tuple[int, Value], ...]
 Poll: TypeAlias = tuple[Operation, int | None, Records]
 """An operation, the offset from which it polled, and what it got."""
 
-_OK = Outcome.OK
+_OK, _VALUE, _RECEIVING = Outcome.OK, itemgetter(1), (POLL, CONSUME)
+NEAR_END = 64
+"""Most polls begin among this number of last records, which are still in the processor's cache."""
 
 
 class Flaw(NamedTuple):
@@ -46,7 +48,10 @@ class Log:
         answers: value → the offset that its send returned.
         readers: value → the first operation that received it.
         early: the operations that got an offset and a value which no earlier call had sent.
-        familiar: the other records that were received. Another copy of them shows nothing new.
+        chain: the other records that had the highest offset so far when they were received. Most
+            answers only repeat or extend a part of it, which one comparison shows.
+        chain_offsets: their offsets.
+        irregular: the indexes of the operations with any other answer.
         kept: the values that final reads received.
         places: value → its offset. values: the reverse. Both keep the first claim.
         rivals: the further claims, as (offset, value) → the operation that made it.
@@ -58,12 +63,15 @@ class Log:
         self.uncommitted: dict[Value, Operation] = {}
         self.answers: dict[Value, int] = {}
         self.polls: list[Poll] = []
+        self.final_polls: list[Poll] = []
         self.deliveries: list[Poll] = []
         self.commits: list[Operation] = []
         self.commit_reads: list[Operation] = []
         self.readers: dict[Value, Operation] = {}
         self.early: list[tuple[Operation, int, Value]] = []
-        self.familiar: set[tuple[int, Value]] = set()
+        self.chain: list[tuple[int, Value]] = []
+        self.chain_offsets: list[int] = []
+        self.irregular: set[int] = set()
         self.kept: set[Value] = set()
         self.places: dict[Value, int] = {}
         self.values: dict[int, Value] = {}
@@ -76,6 +84,8 @@ class Log:
     @cached_property
     def order(self) -> list[int]:
         """The offsets of the records that consumers must get. All claims must have been made."""
+        if not self.invalid:
+            return sorted(self.values)
         return sorted([at for at, value in self.values.items() if value not in self.invalid])
 
     def witness(self, offset: int, value: Value) -> Operation:
@@ -89,6 +99,49 @@ class Log:
         place, held = self.places.setdefault(value, offset), self.values.setdefault(offset, value)
         if place != offset or held != value:
             self.rivals.setdefault((offset, value), by)
+
+    def send(self, by: Operation, value: Value, offset: object, committed: bool) -> None:
+        """Notes a send, and the offset that it returned."""
+        if value in self.senders:
+            raise UsageError(
+                f"event {by.index} sends {show(value):.40} to {show(self.key):.40} again. The "
+                "values of a log must be unique."
+            )
+        self.senders[value] = by
+        if not committed:
+            self.uncommitted[value] = by
+        if type(offset) is int:
+            self.answers[value] = offset
+        elif offset is None:
+            self.unplaced.append(value)
+        else:
+            raise TypeError(offset)
+
+    def receive(self, by: Operation, start: int | None, records: Records) -> None:
+        """Notes that a consumer got at least one record, from the offset ``start`` on."""
+        chain, offsets = self.chain, self.chain_offsets
+        start = records[0][0] if start is None else start
+        near = len(offsets) - NEAR_END
+        low = bisect_left(offsets, start, near if near > 0 and offsets[near] < start else 0)
+        known = tuple(chain[low : low + len(records)])
+        if known == records:
+            return
+        if known != records[: len(known)]:
+            self.irregular.add(by.index)
+            known = ()
+        for record in records[len(known) :]:
+            offset, value = record
+            if type(offset) is not int:
+                raise TypeError(offset)
+            self.readers.setdefault(value, by)
+            self.claim(offset, value, by)
+            if self.senders.get(value, by) is by:
+                self.early.append((by, offset, value))
+            elif offset >= start and (not offsets or offset > offsets[-1]):
+                chain.append(record)
+                offsets.append(offset)
+                continue
+            self.irregular.add(by.index)
 
     def contradictions(self) -> Iterator[Flaw]:
         """The values with two offsets, and the offsets with two values."""
@@ -115,18 +168,17 @@ class Facts(dict[Value, Log]):
         self.has_blind_polls = False
         self.polls_in_transactions: list[tuple[Operation, Log, Records]] = []
         self.proven: dict[int, Operation] = {}
-        if isinstance(operations, Columns):  # Made at once, equal records are one object.
-            operations = operations.make(operations.rows)
         for number, it in enumerate(operations):
             if not number % 4096:
                 budget.check()
             try:
-                if (call := it.call).f != TRANSACT:
+                if (call := it.call).f == SEND:
+                    self[call.key].send(it, call.value, it.result, it.outcome is _OK)
+                elif call.f == TRANSACT:
+                    self._add_transaction(it)
+                else:
                     self._add(it, call.f, call.key, call.value, it.result)
-                    continue
-                for step in logs.steps(call, it.result):
-                    self._add(it, *step)
-            except (TypeError, ValueError):
+            except (TypeError, ValueError, LookupError):
                 words = f"event {it.index} is not an operation on a log: {it.words():.60}"
                 raise UsageError(words) from None
         for log in self.values():
@@ -138,30 +190,30 @@ class Facts(dict[Value, Log]):
     def __missing__(self, key: Value) -> Log:
         return self.setdefault(key, Log(key))
 
+    def _add_transaction(self, it: Operation) -> None:
+        committed = it.outcome is _OK and not logs.aborts(it.call)
+        for f, key, value, result in logs.steps(it.call, it.result):
+            if f == SEND:
+                self[key].send(it, value, result, committed)
+                continue
+            self._add(it, f, key, value, result)
+            if f in _RECEIVING and result:
+                self.polls_in_transactions.append((it, self[key], result))
+
     def _add(self, it: Operation, f: str, key: Value, value: Any, result: Any) -> None:
-        if f == SEND:
-            log = self[key]
-            if value in log.senders:
-                raise UsageError(
-                    f"event {it.index} sends {show(value):.40} to {show(key):.40} again. The "
-                    "values of a log must be unique."
-                )
-            log.senders[value] = it
-            if it.outcome is not _OK or (it.call.f == TRANSACT and logs.aborts(it.call)):
-                log.uncommitted[value] = it
-            if result is None:
-                log.unplaced.append(value)
-            else:
-                log.answers[value] = _whole(result)
-        elif f in (POLL, CONSUME):
+        if f in _RECEIVING:
             if result is None:
                 self.has_blind_polls |= it.outcome is Outcome.INFO
+                if f == CONSUME and it.final:  # It may have taken records from the other members.
+                    self[key].deliveries.append((it, None, ()))
                 return
             log, start = self[key], None if value is None else _whole(value)
             (log.polls if f == POLL else log.deliveries).append((it, start, result))
-            _receive(log, it, result)
-            if it.call.f == TRANSACT:
-                self.polls_in_transactions.append((it, log, result))
+            if len(result):
+                log.receive(it, start, result)
+            if it.process >= FIRST_FINAL:
+                log.kept.update(map(_VALUE, result))
+                log.final_polls += log.polls[-1:] if f == POLL else ()
         elif f == COMMIT:
             _whole(value)
             self[key].commits.append(it)
@@ -189,19 +241,6 @@ class Facts(dict[Value, Log]):
                 log.claim(offset, value, log.senders[value])
         unplaced = filterfalse(log.places.__contains__, log.unplaced)
         log.unplaced = [it for it in unplaced if it not in log.uncommitted]
-
-
-def _receive(log: Log, it: Operation, records: Records) -> None:
-    for record in filterfalse(log.familiar.__contains__, records):
-        offset, value = record
-        log.readers.setdefault(value, it)
-        log.claim(_whole(offset), value, it)
-        if log.senders.get(value, it) is it:
-            log.early.append((it, offset, value))
-        else:
-            log.familiar.add(record)
-    if it.process >= FIRST_FINAL:
-        log.kept.update(map(itemgetter(1), records))
 
 
 def _whole(offset: object) -> int:

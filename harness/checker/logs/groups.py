@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import accumulate
+from operator import itemgetter
 from typing import cast
 
 from harness.checker.logs.facts import Flaw, Log
@@ -12,28 +13,40 @@ from harness.checker.logs.polls import LEAST_POLLS
 from harness.core import findings, logs
 from harness.core.operations import Operation, Outcome
 from harness.core.replicas import SETTLED_NS
+from harness.core.units import SECOND, show_ms
+
+ONLY_LATE = f"This is a violation only after {SETTLED_NS // SECOND} s of answered final reads"
+ASKED_SHARE = 0.9
+"""The final calls must span this share of the time limit. Their pauses take the rest."""
 
 
-def undelivered(log: Log, doubts: list[str]) -> Iterator[Flaw]:
+def undelivered(log: Log, promised_s: float | None, doubts: list[str]) -> Iterator[Flaw]:
     """The records that are in the log at the end, and that no member of the group got.
 
-    Members may get a record several times and in any order, as after a rebalance.
+    Members may get a record several times and in any order, as after a rebalance. A group may
+    reserve records for a lost member for any time. So only the user's time limit can be violated.
     """
     calls = [it for it in log.deliveries if it[0].call.f == logs.CONSUME]
     owed = log.kept - log.invalid if calls else set()
     in_vain: list[Operation] = []
     for it, _, records in calls:
-        if new := owed.intersection(value for _, value in records):
-            owed -= new
+        before = len(owed)
+        owed.difference_update(map(itemgetter(1), records))
+        if len(owed) < before or it.outcome is not Outcome.OK:
             in_vain.clear()
         elif it.final:
             in_vain.append(it)
-    if _waited(in_vain):
+    waited_ns = in_vain[-1].start - in_vain[0].start if in_vain else 0
+    if promised_s and _waited(in_vain) and waited_ns >= ASKED_SHARE * promised_s * SECOND:
         for value in sorted(owed, key=log.places.__getitem__):
             proof = log.readers[value], in_vain[0], in_vain[-1]
             yield Flaw(findings.UNDELIVERED_RECORD, log.key, log.places[value], value, proof)
     elif owed:
-        doubts.append(f"the group did not get {len(owed):,} of the records")
+        doubts.append(
+            f"the group did not get {len(owed):,} of the records in {show_ms(waited_ns)} without "
+            "an error, but may redeliver them later. To decide this, pass a --recovery-timeout "
+            f"above its time for redelivery, and above {SETTLED_NS // SECOND} s"
+        )
 
 
 def wrong_commits(log: Log, doubts: list[str]) -> Iterator[Flaw]:
@@ -56,7 +69,7 @@ def wrong_commits(log: Log, doubts: list[str]) -> Iterator[Flaw]:
         offset = cast(int, floor[1].call.value)
         yield Flaw(findings.LOST_COMMIT, log.key, offset, None, proof, final[-1].result)
     elif final or (log.commit_reads and log.kept):
-        doubts.append("the last committed offset was not returned")
+        doubts.append(f"the last committed offset was not returned. {ONLY_LATE}")
 
 
 def _offset(read: Operation) -> int:

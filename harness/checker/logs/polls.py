@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from heapq import heappop, heappush
 from itertools import filterfalse, groupby
+from math import inf
 from operator import itemgetter
 from typing import NamedTuple
 
-from harness.checker.logs.facts import Facts, Flaw, Log, Poll
+from harness.checker.logs.facts import Facts, Flaw, Log, Poll, Records
 from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.replicas import SETTLED_NS
@@ -53,28 +55,38 @@ class Polls:
         self._backwards: list[Flaw] = []
         self._gaps: list[Gap] = []
         self._follow()
-        final = [it for it in log.polls if it[0].final]
-        last = (_waits(it, SETTLED_NS, last_only=True) for it in _by_consumer(final))
+        last = (_waits(it, SETTLED_NS, last_only=True) for it in _by_consumer(log.final_polls))
         self._waits = [it for some in last for it in some]
         self.lost = {it.value: it for it in self._losses()}
 
     def _follow(self) -> None:
-        order = self._log.order
-        for it, start, records in self._log.polls:
+        log, order = self._log, self._log.order
+        if not log.irregular and order == log.chain_offsets:
+            return
+        holes = _holes(log)
+        ends = [*(order[high - 1] for _, high in holes), inf]
+        for it, start, records in log.polls:
             if not records:
                 continue
-            offsets = [*map(_OFFSET, records)]
-            place = offsets[0] if start is None else start
-            low = bisect_left(order, place)
-            if offsets == order[low : low + len(offsets)]:
+            place = records[0][0] if start is None else start
+            if log.irregular and it.index in log.irregular:
+                self._follow_irregular(it, place, records)
                 continue
-            self._gaps += _gaps(order, it, low, offsets)
-            for offset, value in records:
-                if offset < place:
-                    kind = findings.POLL_WENT_BACK
-                    self._backwards.append(Flaw(kind, self._log.key, offset, value, (it,), place))
-                    break
-                place = offset + 1
+            hole = bisect_left(ends, place)
+            while ends[hole] < records[-1][0]:
+                low, high = holes[hole]
+                self._gaps.append(Gap(bisect_left(order, place, low, high), high, it))
+                hole += 1
+
+    def _follow_irregular(self, poll: Operation, place: int, records: Records) -> None:
+        order = self._log.order
+        self._gaps += _gaps(order, poll, bisect_left(order, place), [*map(_OFFSET, records)])
+        for offset, value in records:
+            if offset < place:
+                kind = findings.POLL_WENT_BACK
+                self._backwards.append(Flaw(kind, self._log.key, offset, value, (poll,), place))
+                break
+            place = offset + 1
 
     def _losses(self) -> Iterator[Flaw]:
         log = self._log
@@ -118,13 +130,17 @@ class Polls:
         yield from self._backwards
         log = self._log
         order = log.order
-        present = [at for at in order if log.values[at] not in self.lost] if self.lost else order
+        claimed = [*(it.offset for it in self.lost.values()), *map(_OFFSET, log.rivals)]
+        gone = {at for at in claimed if at in log.values and log.values[at] in self.lost}
+        present = [*filterfalse(gone.__contains__, order)] if gone else order
 
         def first_from(offset: int) -> Iterator[tuple[int, Value]]:
             place = bisect_left(present, offset)
             return ((at, log.values[at]) for at in present[place : place + 1])
 
         for low, high, poll in self._gaps:
+            if high - low == 1 and order[low] in gone:
+                continue
             for offset, value in first_from(order[low]):
                 if offset <= order[high - 1]:
                     proof = log.witness(offset, value), poll
@@ -140,6 +156,13 @@ class Polls:
                 if other and other.end and max(other.end, since) + least_ns <= wait.last.start:
                     stuck = other, wait.first, wait.last
                     yield Flaw(findings.STUCK_CONSUMER, log.key, offset, value, stuck)
+
+
+def _holes(log: Log) -> list[tuple[int, int]]:
+    """The slices of ``order`` that the chain lacks. A regular poll can miss only these."""
+    others = filterfalse({*log.chain_offsets}.__contains__, log.order)
+    rows = ([*row] for _, row in groupby(others, partial(bisect_left, log.chain_offsets)))
+    return [(low := bisect_left(log.order, row[0]), low + len(row)) for row in rows]
 
 
 def _gaps(order: list[int], poll: Operation, low: int, offsets: list[int]) -> Iterator[Gap]:
@@ -158,14 +181,15 @@ def _last_to_miss(order: Sequence[int], gaps: Sequence[Gap]) -> dict[int, Operat
     """Offset → the last poll that has missed it. A sweep, because many gaps can be long."""
     waiting = sorted(range(len(gaps)), key=lambda it: -gaps[it].low)
     begun: list[int] = []  # the negated numbers of gaps, so that the last one is on top
-    found = {}
-    for place, offset in enumerate(order if gaps else ()):
+    found, place = {}, 0
+    while waiting or begun:
+        place = place + 1 if begun else gaps[waiting[-1]].low
         while waiting and gaps[waiting[-1]].low <= place:
             heappush(begun, -waiting.pop())
         while begun and gaps[-begun[0]].high <= place:
             heappop(begun)
         if begun:
-            found[offset] = gaps[-begun[0]].poll
+            found[order[place]] = gaps[-begun[0]].poll
     return found
 
 

@@ -34,7 +34,8 @@ def reordered_sends(log: Log) -> Iterator[Flaw]:
     acknowledged: dict[int, tuple[int, Operation]] = {}
     previous: tuple[int, Operation] | None = None
     for value, it in log.senders.items():
-        offset = log.answers[value] if value in log.answers else log.places.get(value)
+        if (offset := log.answers.get(value)) is None:
+            offset = log.places.get(value)
         if offset is None or value in log.uncommitted:
             continue
         before = previous if previous and previous[1] is it else acknowledged.get(it.process)
