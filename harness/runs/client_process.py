@@ -29,7 +29,7 @@ from harness.runs.plan.system import System
 from harness.runtime.client_names import Names, resolving
 from harness.runtime.client_processes import SetUp
 from harness.runtime.messages import Messages
-from harness.target.adapters.custom.connections import set_host_network
+from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.shared_core import OF_PROCESS
 from harness.target.adapters.custom.target import CustomTarget
 
@@ -119,7 +119,7 @@ class _Clients:
         OF_PROCESS.offset = os.getppid() + place
         plan, cluster = set_up.plan, _Cluster(set_up, self._questions)
         if set_up.host_network is not None:
-            set_host_network(set_up.host_network)
+            watch_libraries(set_up.host_network)
             with socket.socket() as inside:
                 self._held.enter_context(resolving(inside, _Names(cluster)))
         system = System(replace(plan.spec, runtime=plan.runtime, given=()))

@@ -2,13 +2,15 @@
 
 import asyncio
 import os
+import subprocess
+import sys
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from harness.core.processors import cores
-from harness.target.adapters.custom import client_thread, shared_core
+from harness.target.adapters.custom import client_thread, connections, shared_core
 from harness.target.adapters.custom.shared_core import SharedCore
 
 
@@ -27,19 +29,45 @@ def test_processes_avoid_each_other():
     assert {one, other} == {2, 5}
 
 
+def place():
+    return len(os.sched_getaffinity(0)), os.sched_getscheduler(0)
+
+
+def place_of_new_program():
+    code = "import os; print(len(os.sched_getaffinity(0)), os.sched_getscheduler(0))"
+    return tuple(map(int, subprocess.check_output([sys.executable, "-Sc", code]).split()))
+
+
 @pytest.mark.skipif(not hasattr(os, "sched_setaffinity") or cores() < 2, reason="needs two cores")
 @pytest.mark.parametrize("shares", [True, False])
-def test_a_thread_moves_and_returns_without_the_harness(monkeypatch, shares):
-    allowed, times = os.sched_getaffinity(0), iter([*[0] * 100, 0.5, 9])
-    monkeypatch.setattr(shared_core, "time", SimpleNamespace(monotonic=times.__next__))
-    monkeypatch.setattr(client_thread, "OF_PROCESS", SharedCore((*allowed,)))
+@pytest.mark.parametrize("gets_idle", [True, False])
+def test_only_a_busy_thread_and_its_loop_move(monkeypatch, shares, gets_idle):
+    free, shared = place(), SharedCore((*os.sched_getaffinity(0),))
+    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(shared_core, "time", clock)
+    for module in (client_thread, connections):
+        monkeypatch.setattr(module, "OF_PROCESS", shared)
+    connections.watch_libraries()
     node: Any = SimpleNamespace(name="n1", loop=None)
     thread = client_thread.ClientThread(node)
     thread.shares_core = shares
+    moved = (1, free[1] or os.SCHED_BATCH), (1, free[1])
 
     async def run():
-        return [(len(await thread.run(os.sched_getaffinity, 0)), cores()) for _ in range(103)]
+        assert {await thread.run(place) for _ in range(101)} == {free}
+        clock.now = 0.5
+        assert await thread.run(place_of_new_program) == place_of_new_program() == free
+        await thread.run(place)
+        new = client_thread.ClientThread(node)
+        assert await new.run(place) == free
+        new.end()
+        assert (await thread.run(place), place()) == (moved if shares else (free, free))
+        if gets_idle:
+            clock.now = 9
+            assert await thread.run(place) == place() == free
 
-    found, every = asyncio.run(run()), len(allowed)
-    thread.end()
-    assert found[-3:] == [(every, every), (1 if shares else every, every), (every, every)]
+    try:
+        asyncio.run(run())
+    finally:
+        thread.end()
+    assert place() == free

@@ -19,7 +19,7 @@ class Witness:
         return f"{os.getpid()} {self.made_ns} {began_ns} {time.monotonic_ns()}"
 
     def act(self):
-        time.sleep(0.001)
+        """Subclasses misbehave here."""
 
 
 class Crashing(Witness):

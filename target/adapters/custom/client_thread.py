@@ -47,7 +47,12 @@ class _Answers:
 _answers: WeakKeyDictionary[asyncio.AbstractEventLoop, _Answers] = WeakKeyDictionary()
 
 _Work: TypeAlias = tuple[
-    contextvars.Context, Callable[..., Any], tuple[object, ...], asyncio.Future[Any], _Answers
+    contextvars.Context,
+    Callable[..., Any],
+    tuple[object, ...],
+    asyncio.Future[Any],
+    _Answers,
+    int | None,
 ]
 
 
@@ -60,6 +65,7 @@ class ClientThread:
         name, loop = f"client of {node.name}", node.loop
         self.shares_core = True
         """False if the database runs in this thread, because its races need several cores."""
+        self._has_run = False
         self._work: queue.SimpleQueue[_Work | None] = queue.SimpleQueue()
         thread = threading.Thread(target=self._serve, name=name, daemon=True)
         if loop is None:
@@ -68,12 +74,9 @@ class ClientThread:
             loop.call_soon_threadsafe(thread.start)
 
     def _serve(self) -> None:
-        core, has_run = None, False
-        for context, act, args, done, answers in iter(self._work.get, None):
-            # The first function connects, and threads that it starts would inherit the core.
-            if has_run and self.shares_core:
-                core = OF_PROCESS.move_thread(core)
-            result, error, has_run = None, None, True
+        for context, act, args, done, answers, core in iter(self._work.get, None):
+            OF_PROCESS.move_thread(core, batch=True)
+            result, error = None, None
             try:
                 result = context.run(act, *args)
             except BaseException as raised:
@@ -86,11 +89,15 @@ class ClientThread:
         loop = asyncio.get_running_loop()
         answers = _answers.get(loop) or _answers.setdefault(loop, _Answers())
         done = loop.create_future()
-        self._work.put((contextvars.copy_context(), act, args, done, answers))
+        # The first function connects, and threads that it starts would inherit the core.
+        core = OF_PROCESS.join() if self._has_run and self.shares_core else None
+        self._has_run = True
+        self._work.put((contextvars.copy_context(), act, args, done, answers, core))
         return await done
 
     def end(self) -> None:
-        """Ends the thread after the current function."""
+        """Ends the thread after the current function. The caller may use all cores again."""
+        OF_PROCESS.move_thread(None)
         self._work.put(None)
 
 

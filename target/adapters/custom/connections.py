@@ -9,13 +9,14 @@ import contextvars
 import logging
 import sys
 from contextlib import suppress
-from functools import cache
 from socket import socket
+from threading import Lock
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from harness.core.sockets import network_of
 from harness.target.adapters.custom.client_node import Node, private_nodes
+from harness.target.adapters.custom.shared_core import OF_PROCESS, STARTS
 
 _connections: contextvars.ContextVar[list[Any] | None] = contextvars.ContextVar(
     "connecting", default=None
@@ -25,7 +26,7 @@ _called: contextvars.ContextVar[Node | None] = contextvars.ContextVar("called", 
 """The node that the current call belongs to."""
 _sockets: WeakKeyDictionary[socket, str] = WeakKeyDictionary()
 """The sockets of all clients, and the address of each."""
-_host_network = b""
+_watching = Lock()
 
 
 def begin_call(node: Node) -> list[Any]:
@@ -36,20 +37,19 @@ def begin_call(node: Node) -> list[Any]:
     return tried
 
 
-def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
+def _note_connection(made: socket, address: Any, host_network: bytes) -> None:
     """Records a connection attempt. Refuses one from the host's network to a node's own address.
 
     Outside the cluster's network, another computer may have the same address as a node.
     """
-    if event != "socket.connect":
-        return
-    (made, address), addresses, called = arguments, _connections.get(), _called.get()
+    addresses, called = _connections.get(), _called.get()
     if addresses is not None:
         addresses.append(repr(address))
     if isinstance(address, tuple):
         nodes = [called] if called else [it() for it in private_nodes.keyrefs()]
         node = next((it for it in nodes if it is not None and it.hides(address[0])), None)
-        if node is not None and (node.loop is None or _is_on_host(made)):
+        # An old kernel does not tell the network of a socket.
+        if node is not None and (node.loop is None or network_of(made) == host_network != b""):
             advice = "create the connection and its threads in the client's __init__"
             raise ConnectionRefusedError(
                 f"only nodes can reach {address[0]} from this thread: use node.address(PORT), "
@@ -62,35 +62,33 @@ def _note_connection(event: str, arguments: tuple[Any, ...]) -> None:
             _sockets[made] = repr(address)
 
 
-def _is_on_host(made: socket) -> bool:
-    """Whether a socket is in the host's network. False if the kernel is too old to tell."""
-    return network_of(made) == _host_network != b""
-
-
-def set_host_network(network: bytes) -> None:
-    """Identifies the host's network. Only the first call counts."""
-    global _host_network  # noqa: PLW0603
-    _host_network = _host_network or network
-
-
 def open_connections() -> set[str]:
     """The addresses to which clients have open sockets."""
     made = (it() for it in _sockets.keyrefs())
     return {_sockets[it] for it in made if it is not None and it.fileno() >= 0}
 
 
-@cache
-def watch_libraries() -> None:
+def watch_libraries(host_network: bytes = b"") -> None:
     """Starts to record the connections that calls make, and hides the warnings of libraries.
 
     The connections are recorded by a hook for Python's audit event ``socket.connect``. The hook
-    stays until the process ends.
+    stays until the process ends, so only the first call counts. A process in the cluster's network
+    must pass ``host_network``. The hook also keeps new programs off the shared core.
 
     Libraries warn of each connection that a fault breaks. These warnings are not printed, unless
     the user has configured ``logging``.
     """
+    if not _watching.acquire(blocking=False):
+        return
     with socket() as made:  # only the harness's own threads can find it out
-        set_host_network(network_of(made))
-    sys.addaudithook(_note_connection)
+        host_network = host_network or network_of(made)
+
+    def audit(event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "socket.connect":
+            _note_connection(arguments[0], arguments[1], host_network)
+        elif event in STARTS:
+            OF_PROCESS.move_thread(None)
+
+    sys.addaudithook(audit)
     if logging.lastResort is not None:
         logging.lastResort.addFilter(lambda record: record.name == "asyncio")

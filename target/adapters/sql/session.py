@@ -221,7 +221,7 @@ class Session:
         self.dialect = embedded or self._ask_dialect()
         self._thread.shares_core = bool(self.dialect.port)
         for limit in self.dialect.limits:
-            with suppress(Exception):  # If the connection is lost, the next statement fails.
+            with suppress(SqlError):  # If the connection is lost, the next statement fails.
                 self.query(limit.format(seconds=ceil(timeout_s)))
         self._local_limits = self._accepted_limits(timeout_s)
         rows = self.query(self.dialect.ask_read_only) if self.dialect.ask_read_only else []
@@ -246,7 +246,7 @@ class Session:
             try:
                 self.query(joined)
                 break
-            except Exception:
+            except SqlError:
                 limits.pop()
             finally:
                 self.query(ROLLBACK)
