@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import os
 import sqlite3
 from contextlib import asynccontextmanager, closing
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -76,6 +78,26 @@ def test_a_second_run_without_the_lock_leaves_the_data_of_the_first(tmp_path):
             assert await append(first, 3) == (1, 3)
 
     asyncio.run(main(f"sqlite:///{tmp_path}/db"))
+
+
+@pytest.mark.skipif(os.uname().sysname != "Linux", reason="needs /proc")
+@pytest.mark.parametrize(("is_here", "is_alive"), [(True, False), (True, True), (False, False)])
+def test_tables_are_dropped_only_if_their_run_has_surely_ended(tmp_path, is_here, is_alive):
+    async def run(**more):
+        async with running(f"sqlite:///{tmp_path}/db", tmp_path, **more):
+            pass
+        with closing(sqlite3.connect(tmp_path / "db")) as user:
+            return {it for (it,) in user.execute("SELECT tbl_name FROM sqlite_master")}
+
+    with (
+        patch.object(SqlTarget, "release_resources"),
+        patch("os.getpid", return_value=os.getpid() if is_alive else 2**30),
+        patch("os.uname", return_value=os.uname() if is_here else os.uname_result(("other",) * 5)),
+    ):
+        left = asyncio.run(run(sql_variety=("tables",)))
+    assert len(left) > 1
+    expected = {"harness_lists"} if is_here and not is_alive else {*left, "harness_lists_2"}
+    assert asyncio.run(run()) == expected
 
 
 def test_the_file_of_sqlite_is_not_locked(tmp_path):

@@ -6,7 +6,6 @@ All tables exist before the load, because a fault could undo the creation of a l
 from __future__ import annotations
 
 import asyncio
-import secrets
 from itertools import cycle
 
 from harness.core.errors import Failed, UsageError
@@ -19,10 +18,11 @@ from harness.sql.forms import Form
 from harness.sql.variety import Variety
 from harness.target.adapters.sql.calls import Critical, Transaction, table_for
 from harness.target.adapters.sql.session import Session, SqlError
-from harness.target.adapters.sql.table import OwnTable, with_index
+from harness.target.adapters.sql.table import COMPANIONS, OwnTable, with_index
 
-WIDTH, GENERATIONS = 3, 5
-"""How many tables are in use at a time, and how often new ones take their place."""
+WIDTH = 3
+"""How many tables are in use at a time."""
+GENERATIONS = (1 + COMPANIONS) // WIDTH
 
 CREATION_S = 3.0
 """No further table is created after this time. Distributed databases need seconds for each."""
@@ -45,7 +45,7 @@ class Schema:
         self.own = OwnTable(table_for(options.workload, options.model))
         self._width = WIDTH if variety.TABLES in self.wanted else 1
         self._others: list[Table] = []
-        self._to_drop: list[str] = []
+        self._to_drop: set[str] = set()
 
     async def create(self, session: Session) -> None:
         """Creates the tables. It may be called again after an error.
@@ -58,9 +58,11 @@ class Schema:
             number = self._width * (GENERATIONS if variety.FRESH_TABLES in self.wanted else 1)
             deadline = clock() + CREATION_S
             while len(self._others) + 1 < number and clock() < deadline:
-                name = f"harness_{secrets.token_hex(5)}"
+                name = self.own.companions[len(self._others)]
                 table = self.own.table._replace(name=name, secondary=next(indexes))
-                self._to_drop.append(name)
+                if name in self._to_drop:  # The attempt that failed may have created it.
+                    await session.execute(f"DROP TABLE IF EXISTS {name}")
+                self._to_drop.add(name)
                 await session.execute(session.dialect.create(table))
                 self._others.append(await with_index(session, table))
         await self.own.create(session)

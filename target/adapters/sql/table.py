@@ -3,18 +3,26 @@
 Each table of the harness has the column :data:`OWNER`, and one extra row. There, this column has a
 random number while a run uses the table, and :data:`FREE` afterwards. Only a free table is
 replaced. If a name is taken, the run uses the next one, such as ``harness_lists_2``.
+
+The column :data:`PROCESS` lets a later run on the same host free the table of a killed run. Neither
+a free lock nor a long silence would prove that a run is over.
 """
 
 from __future__ import annotations
 
+import os
 import secrets
+from hashlib import sha256
 from itertools import count
+from pathlib import Path
 
 from harness.sql.dialects import COMMIT, ROLLBACK, Table
 from harness.target.adapters.sql.session import Session, SqlError, text
 
-OWNER = "quorum_harness_owner"
+OWNER, PROCESS = "quorum_harness_owner", "quorum_harness_process"
 FREE = 0
+COMPANIONS = 14
+"""How many further tables can belong to a table."""
 _UNUSED = f"'{1 - 2**63}'"
 """The key and the value of the extra row. With quotes, it fits columns of numbers and of text."""
 
@@ -24,12 +32,14 @@ class OwnTable:
 
     Attributes:
         table: has its final name once ``exists`` is true.
+        companions: names for further tables, which are dropped with that of a killed run.
     """
 
     def __init__(self, wanted: Table) -> None:
         self.table = wanted
         self.exists = False
         self._number = 1 + secrets.randbelow(1 << 62)
+        self.companions = _companions(self._number)
 
     async def create(self, session: Session) -> None:
         """Creates the table without data. It may be called again after an error."""
@@ -41,16 +51,19 @@ class OwnTable:
         if not was_there:
             self.table = await with_index(session, table)
         if not await self.is_at(session):
-            row = f"{_UNUSED}, {_UNUSED}, {self._number}"
-            await session.execute(f"INSERT INTO {table.name} (k, v, {OWNER}) VALUES ({row})")
+            row = f"{_UNUSED}, {_UNUSED}, '{_host()} {os.getpid()}', {self._number}"
+            columns = f"k, v, {PROCESS}, {OWNER}"
+            await session.execute(f"INSERT INTO {table.name} ({columns}) VALUES ({row})")
 
     async def _created(self, session: Session, table: Table) -> bool:
         # CREATE alone could hide a table of the user in another schema.
-        is_taken = await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1")
-        if is_taken and not await self._dropped_if_free(session, table):
-            return False
+        if await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1"):
+            await _free_if_abandoned(session, table)
+            if not await self._dropped_if_free(session, table):
+                return False
         try:
-            await session.execute(session.dialect.create(table, f"{OWNER} BIGINT"))
+            columns = f"{PROCESS} VARCHAR(60)", f"{OWNER} BIGINT"
+            await session.execute(session.dialect.create(table, *columns))
         except SqlError as error:
             if error.is_one_of(session.dialect.table_exists):
                 return False
@@ -103,6 +116,42 @@ async def with_index(session: Session, table: Table) -> Table:
     except SqlError:
         return table._replace(secondary="")
     return table
+
+
+def _companions(number: int) -> list[str]:
+    return [f"harness_{_digest(number, it)[:10]}" for it in range(COMPANIONS)]
+
+
+def _digest(*parts: object) -> str:
+    return sha256(repr(parts).encode()).hexdigest()[:32]
+
+
+def _host() -> str:
+    """Identifies where the id of this process is valid. Without Linux, it never repeats."""
+    try:
+        boot = Path("/proc/sys/kernel/random/boot_id").read_text()
+        return _digest(os.uname().nodename, boot, Path("/proc/self/ns/pid").stat().st_ino)
+    except OSError:
+        return secrets.token_hex(16)
+
+
+def _has_ended(process: str) -> bool:
+    host, _, pid = process.partition(" ")
+    try:
+        os.getpgid(int(pid))
+    except (OSError, ValueError, OverflowError) as error:
+        return isinstance(error, ProcessLookupError) and host == _host()
+    return False
+
+
+async def _free_if_abandoned(session: Session, table: Table) -> None:
+    """If the run of a table has surely ended, drops its companions and marks it as free."""
+    query = f"SELECT {PROCESS}, {OWNER} FROM {table.name} WHERE k = {_UNUSED} AND {OWNER} > {FREE}"
+    for process, number in await session.execute(query) if await _succeeds(session, query) else ():
+        if _has_ended(text(process)):
+            for name in _companions(int(number)):
+                await _succeeds(session, f"DROP TABLE IF EXISTS {name}")
+            await _succeeds(session, _hand_over(table, int(number), FREE))
 
 
 def _hand_over(table: Table, old: int, new: int) -> str:
