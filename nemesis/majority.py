@@ -170,6 +170,10 @@ class MajorityFault(KillFault, ABC):
             self.proof = held
         elif not writes:
             self.proof = Proof(False, f"no write began while {watch.condition}")
+        elif any(it.call.function.method for it in early):
+            # Any result of an application may be a refusal, so it proves no early write.
+            words = f"{len(early):,} of {writes:,} new operations returned while {watch.condition}"
+            self.proof = Proof(True, f"{words}; {held.words}", held.figures)
         else:
             words = "; ".join([str(watch), held.words, *[after] * bool(self.free)])
             self.proof = Proof(True, words, {**held.figures, **asdict(watch)})

@@ -8,6 +8,7 @@ from itertools import count
 
 import pytest
 
+from harness.core import operations
 from harness.core.faults import FaultRecord, FaultSpec, Proof
 from harness.core.observations import Observations
 from harness.core.operations import Call, Completion, Outcome
@@ -65,6 +66,14 @@ def test_new_writes_count_and_their_node_dies(
 def test_calls_that_need_no_write_prove_nothing(call: Call) -> None:
     proof, _ = run(watched("n1", call))
     assert not proof.holds
+
+
+def test_an_answer_of_an_application_is_not_reported_as_a_write(monkeypatch) -> None:
+    buy = operations.Function("Shop.buy", argument=False, result=True, changes=True, method="buy")
+    monkeypatch.setitem(operations._table, buy.name, buy)
+    proof, _ = run(watched("n1", Call(buy.name, "k")))
+    assert proof.holds
+    assert not [*watch_words([FaultRecord("X1", "any", 0, 0, 1, "", {}, proof, proof)])]
 
 
 @pytest.mark.parametrize("after_s", [0, 0.5, 1.3, 3])
