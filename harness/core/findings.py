@@ -127,11 +127,12 @@ VIOLATES_EVERY_LEVEL = frozenset(
     if it.severity is Severity.LOST or it.id in (DIRTY_READ, VANISHED_ELEMENT)
 )
 """The ids of findings that no consistency level allows, if the final reads prove them."""
-BROKEN_INVARIANT, UNLIKE_THE_MODEL = _group(
+BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE = _group(
     Severity.WRONG,
     "broke its rules",
     ("broken invariant", "An invariant of the application does not hold for an answer."),
     ("unlike the model", "No order of the calls gives these answers in the application's model."),
+    ("wrong with one client", "An application breaks a rule without concurrency or faults."),
 )
 SURPLUS, TOO_MANY_INCREMENTS = _group(
     Severity.WRONG,

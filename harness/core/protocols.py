@@ -23,7 +23,7 @@ from harness.core.effects import EffectLog, EffectSpan
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep, Proof
 from harness.core.machine_clocks import MachineClock
 from harness.core.observations import Observations
-from harness.core.operations import Call, Completion, History
+from harness.core.operations import Call, Completion, History, Operation
 from harness.core.reference_counts import ReferenceCounts
 from harness.core.values import Value
 from harness.core.verdict import CheckResult
@@ -731,6 +731,8 @@ class Evidence:
     """The user's own operations, if they were the workload."""
     promised_recovery_s: float | None = None
     """The value of ``--recovery-timeout``, if the user has set it."""
+    rehearsal: Sequence[Sequence[Operation]] = ()
+    """The calls of each key that a single client made before and after an application's load."""
 
 
 class Checker(Protocol):

@@ -17,7 +17,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import reports
-from harness.checker.application.alone import require_no_mistake
 from harness.checker.invariants.checks import unplanned
 from harness.core.alarm import Alarm
 from harness.core.application import Application
@@ -220,8 +219,6 @@ def _judge(
             load_evidence(folder.path, record), on_violation=store, application=application
         )
         try:
-            if application:
-                require_no_mistake(application, done.rehearsal)
             further = unplanned(folder.meta.checkers, evidence)
             run_checks([*map(plugins.checker, checkers), *further], evidence, Limits(), keep)
         except KeyboardInterrupt as error:

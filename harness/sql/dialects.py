@@ -78,7 +78,7 @@ class Dialect:
         title, shell: the names of the database and of its command-line client.
         port: the default port. 0 if there is no server.
         driver: the module that connects to its URLs.
-        package: the driver's package, if the extra ``sql`` does not have it.
+        package: the driver's package, for the hint that says how to install it.
         cursor_connects: whether the driver's ``cursor()`` opens another connection.
         one_host: whether a URL must name one host and a database.
         levels: the statements that begin a transaction, for each level that the database offers.

@@ -25,7 +25,7 @@ from harness.histories.guesses.order import for_model
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.source import opened
-from harness.store.codec import parse
+from harness.store.codec import decode, parse
 from harness.store.layout import (
     EXPLANATION,
     FAULTS,
@@ -43,6 +43,7 @@ from harness.store.layout import (
     SampleLine,
 )
 from harness.store.old_verdicts import completed
+from harness.store.rehearsal import load_rehearsal
 from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.transcripts import STATEMENTS, load_transcripts
 
@@ -175,6 +176,7 @@ def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
         promised_recovery_s=plan.spec.recovery_timeout_s
         if plan and "recovery_timeout_s" in plan.spec.given
         else None,
+        rehearsal=load_rehearsal(folder),
     )
 
 
@@ -232,10 +234,10 @@ def _content(path: Path, most: int = -1) -> bytes | None:
 
 def _plan(path: Path) -> Plan | None:
     """Reads a plan. One from before ``--sql-variety`` repeats its plain statements."""
-    plan = _read(path, Plan)
-    if plan is None or not (plan.spec.sql or plan.spec.isolation):
-        return plan
-    if "sql_variety" in parse(path.read_bytes(), dict, str(path))["spec"]:
+    if (data := _read(path, dict)) is None:
+        return None
+    plan = decode(Plan, data, str(path))
+    if "sql_variety" in data["spec"] or not (plan.spec.sql or plan.spec.isolation):
         return plan
     return replace(plan, spec=replace(plan.spec, sql_variety=()))
 

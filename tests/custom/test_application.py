@@ -16,9 +16,10 @@ from unittest.mock import patch
 import pytest
 
 import harness as library
+from harness.checker.causes.likely import likely_cause
 from harness.core import operations
 from harness.core.errors import UsageError
-from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL
+from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.operations import Outcome
 from harness.runs.plan import plugins, rehearsal
 from harness.store import load_run
@@ -105,7 +106,8 @@ def server(tmp_path: Path) -> Iterator[wallet_server.Server]:
 
 def edit(file: Path, old: str, new: str) -> None:
     assert old in file.read_text()
-    file.write_text(file.read_text().replace(old, new) + "\n")  # Python's cache notices the size.
+    # Within one second, Python's cache notices only a new size.
+    file.write_text(file.read_text().replace(old, new) + "\n" * (len(old) + 1))
 
 
 def findings(folder: Path) -> set[str]:
@@ -124,7 +126,7 @@ def test_only_the_faulty_server_is_reported(tmp_path, server, mode, is_program) 
     assert load_run(tmp_path / "runs" / "latest").history.outcomes()[2]
     assert harness("check", "runs/latest", cwd=tmp_path).returncode == is_faulty
     edit(tmp_path / "wallet.py", "money >= 0", "money > 3")
-    assert harness("check", "runs/latest", cwd=tmp_path).returncode == 2
+    assert harness("check", "runs/latest", cwd=tmp_path).returncode == 1
     (tmp_path / "wallet.py").unlink()
     assert harness("report", "runs/latest", cwd=tmp_path).returncode == 0
 
@@ -134,10 +136,30 @@ def test_only_the_faulty_server_is_reported(tmp_path, server, mode, is_program) 
     [
         ("money >= 0", "money > 3", "covered"),
         ("return money >= 0", "assert money > 3, 'too poor'", "too poor"),
+        ("amount <= self.money", "amount < self.money", "transfer(amount="),
+    ],
+)
+def test_a_rule_that_one_client_breaks_is_no_race(tmp_path, server, old, new, named) -> None:
+    edit(tmp_path / "wallet.py", old, new)
+    assert harness(*RUN, cwd=tmp_path).returncode == 1
+    record = load_run(tmp_path / "runs" / "latest")
+    (found,) = (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE)
+    assert named in found.sentence
+    assert likely_cause(record).evidence == (found.sentence,)
+
+
+def test_a_wrong_answer_counts_even_if_the_load_does_not_repeat_it(tmp_path, server) -> None:
+    edit(tmp_path / "wallet.py", 'ask("members", key)', 'ask("members", key) + ("alone" in key)')
+    assert (harness(*RUN, cwd=tmp_path).returncode, findings(tmp_path)) == (1, {WRONG_ALONE})
+    assert harness("check", "runs/latest", cwd=tmp_path).returncode == 1
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "named"),
+    [
         ("money >= 0", "cash >= 0", "wallet.py, line 8"),
         ("return money >= 0", "money >= 0", "None"),
         ("money >= 0", "money", "10"),
-        ("amount <= self.money", "amount < self.money", "transfer(amount="),
         ("return enough", "return self.enough", "AttributeError"),
         ("return enough", "Money.n = getattr(Money, 'n', 0) + 1; return Money.n", "__init__"),
         ('{"amount": amount}', "mount", "NameError"),
@@ -211,7 +233,9 @@ def test_a_rare_mistake_is_told_from_a_damaged_system(tmp_path, is_damaged) -> N
     with patch.object(rehearsal, "LENGTHS", (2,)):
         result = library.run(workload=Clicks, runtime="none", rate=0, seed=1, out=tmp_path)
     assert len(result.history) > 100
-    assert result.ending.exit_code == (1 if is_damaged else 2), result.story
+    assert result.ending.exit_code == 1, result.story
+    kinds = {it.kind for one in load_run(tmp_path / "latest").results for it in one.anomalies}
+    assert (WRONG_ALONE in kinds) != is_damaged
 
 
 def test_the_example_of_the_docs_passes_on_sqlite(tmp_path) -> None:

@@ -1,33 +1,57 @@
 """Checks the calls of a single client, which were made without faults.
 
-What is wrong in them is an ordinary mistake. It may be in an invariant or in the model, so it must
-not be reported as a violation.
+A wrong answer among them is no race. The application may be wrong, or its invariant or model.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
 
 from harness.checker.application.invariants import broken
 from harness.checker.application.keys import asked, brief
 from harness.checker.application.states import States
-from harness.core.application import MISTAKE, Application
+from harness.core.application import INVARIANTS, MISTAKE, MODEL, Application
 from harness.core.errors import UsageError
+from harness.core.findings import WRONG_ALONE
 from harness.core.operations import Operation, Outcome
+from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 SHOWN = 5
 """How many of the earlier changes a message names."""
 
 
-def require_no_mistake(app: Application, keys: Sequence[Sequence[Operation]]) -> None:
-    """Raises UsageError if the calls of a key have a wrong answer."""
-    for calls in keys:
-        if found := first_mistake(app, calls):
-            raise UsageError(found[1])
+class Mistake(NamedTuple):
+    """A call that went wrong. ``check`` is the one that it fails, or empty if it had no answer."""
+
+    place: int
+    sentence: str
+    check: str
 
 
-def first_mistake(app: Application, calls: Sequence[Operation]) -> tuple[int, str] | None:
-    """The place of the first wrong answer among the successive calls of a key, and a message.
+class WithSingleClient:
+    """A check of an application's load, which also fails if the single client broke its rules."""
+
+    def __init__(self, of: Checker) -> None:
+        self._of, self.name, self.description = of, of.name, getattr(of, "description", "")
+
+    def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
+        """Raises UsageError if an invariant or the model cannot be evaluated."""
+        result, app = self._of.check(evidence, limits), evidence.application
+        mistakes = (first_mistake(app, it) for it in evidence.rehearsal if app)
+        words = next((it.sentence for it in mistakes if it and it.check == self.name), "")
+        if not words:
+            return result
+        found = (*result.anomalies, Anomaly(WRONG_ALONE, words))
+        if result.anomalies:
+            return replace(result, anomalies=found)
+        return CheckResult(self.name, Verdict.INVALID, words, found)
+
+
+def first_mistake(app: Application, calls: Sequence[Operation]) -> Mistake | None:
+    """The first that went wrong among the successive calls of a key.
 
     Raises:
         UsageError: an invariant or the model raises an exception, or the model is not repeatable.
@@ -35,7 +59,7 @@ def first_mistake(app: Application, calls: Sequence[Operation]) -> tuple[int, st
     states, again = States(app), States(app)
     state = states.initial
     for place, it in enumerate(calls):
-        call, error, problem = it.call, it.error or "", ""
+        call, error, problem, check = it.call, it.error or "", "", ""
         if it.outcome is Outcome.INFO or error.startswith(MISTAKE):
             problem = f"ended with {error.removeprefix(MISTAKE)}. Correct the method"
             if it.outcome is Outcome.INFO:
@@ -45,6 +69,7 @@ def first_mistake(app: Application, calls: Sequence[Operation]) -> tuple[int, st
         elif what := broken(app.methods[call.f], call.value, it.result):
             problem = f"returned {brief(it.result)}, which breaks {what}. "
             problem += "Correct the invariant or the application"
+            check = INVARIANTS
         elif call.f in states.functions:
             answer = states.answer(state, call.f, call.value)
             if answer != again.answer(state, call.f, call.value):
@@ -56,9 +81,10 @@ def first_mistake(app: Application, calls: Sequence[Operation]) -> tuple[int, st
             if answer.refused or answer.result != it.result:
                 problem = f"returned {brief(it.result)}, but the model gives {answer!s:.160}. "
                 problem += "Correct the model or the application"
+                check = MODEL
         if problem:
-            earlier = _earlier(calls[:place])
-            return place, f"Even with one client and no faults, {asked(it)} {problem}. {earlier}."
+            words = f"Even with one client and no faults, {asked(it)} {problem}."
+            return Mistake(place, f"{words} {_earlier(calls[:place])}.", check)
     return None
 
 

@@ -11,13 +11,11 @@ import inspect
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from harness.checker.anomalies.results import counted, in_key
 from harness.checker.application.keys import (
-    asked,
+    before,
     brief,
     clearest_first,
     keys_of,
-    races,
     untested,
     violation,
 )
@@ -70,9 +68,8 @@ class InvariantCheck:
         except LimitReached as limit:
             unknown = f"gave up after {limit.words}"
         answers = sum(evaluated[it.f] for it in guarded)
-        scope = f"{counted(answers, 'answer')} on {counted(len(keys), 'key')}"
         unknown = unknown if guarded else f"{app.name} has no invariant"
-        return clearest_first(self.name, found, scope, unknown, {"answers": answers, **races(keys)})
+        return clearest_first(self.name, found, keys, answers, unknown)
 
 
 def broken(method: Method, value: Value, result: Value) -> str:
@@ -128,12 +125,11 @@ def _first_violation(app: Application, calls: Sequence[Operation]) -> Iterator[A
     # All are evaluated, because an invariant with a mistake proves nothing.
     judged = [(it, broken(app.methods[it.call.f], it.call.value, it.result)) for it in answers]
     for culprit, what in [pair for pair in judged if pair[1]][:1]:
-        answer = f"{asked(culprit)}{in_key(culprit.call.key)} returned {brief(culprit.result)}"
-        sentence = f"The call {answer}, which breaks {what}."
         rows = _wrong_rows(app.methods[culprit.call.f], culprit)
         part = f"The part {brief(rows)}" if rows and rows != culprit.result else "This"
         others = _leading_to(culprit, calls, rows)
-        yield violation(BROKEN_INVARIANT, sentence, others, culprit, f"{part} breaks {what}.")
+        which = f"breaks {what}"
+        yield violation(BROKEN_INVARIANT, which, others, culprit, f"{part} {which}.")
 
 
 def _wrong_rows(method: Method, culprit: Operation) -> tuple[Value, ...]:
@@ -167,13 +163,13 @@ def _leading_to(
     If possible, these are the changes whose arguments are in the conflicting ``rows``. Otherwise
     the last right answer stands for many old changes. Refusals and the set-up are left out.
     """
-    before = [it for it in calls if it.start <= (culprit.end or 0) and it is not culprit]
-    changes = [it for it in before if it.call.function.changes and it.result is not False]
+    earlier = before(culprit, calls)
+    changes = [it for it in earlier if it.call.function.changes and it.result is not False]
     changes = [it for it in changes if it.call.function.method != SET_UP]
     sources = [[it for it in changes if _fields(it.call.value) <= _fields(row)] for row in rows]
     if len(rows) > 1 and all(sources):
         return [it for some in sources for it in some]
-    right = [it for it in before if it.call == culprit.call and it.end and it.end < culprit.start]
+    right = [it for it in earlier if it.call == culprit.call and it.end and it.end < culprit.start]
     if len(changes) <= FEW or not right:
         return changes
     return [right[-1], *(it for it in changes if it.end is None or it.end >= right[-1].start)]

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.checker.anomalies.results import anomaly, in_key, result_of
+from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.core.application import MISTAKE, Application
 from harness.core.errors import UsageError
 from harness.core.operations import Operation, Outcome
@@ -60,13 +60,18 @@ def untested(operations: Sequence[Operation]) -> str | None:
     return never_succeeded(operations)
 
 
-def races(keys: Sequence[Sequence[Operation]]) -> Mapping[str, Value]:
+def _races(keys: Sequence[Sequence[Operation]]) -> Mapping[str, Value]:
     """Figures about how often a change began during the previous one of its key."""
     changes = ([it for it in calls if it.call.function.changes] for calls in keys)
     pairs = (pair for some in changes for pair in pairwise(some))
     number = sum(one.end is None or other.start <= one.end for one, other in pairs)
     words = "No two successful operations on a key overlapped. To test races, raise --concurrency."
     return {"overlaps": number} if number else {"overlaps": 0, REMARK: words}
+
+
+def before(culprit: Operation, calls: Sequence[Operation]) -> list[Operation]:
+    """The other calls that may have taken effect before one has ended."""
+    return [it for it in calls if it.start <= (culprit.end or 0) and it.index != culprit.index]
 
 
 def brief(value: Value) -> str:
@@ -81,11 +86,15 @@ def asked(operation: Operation) -> str:
 
 
 def violation(
-    kind: str, sentence: str, others: Sequence[Operation], culprit: Operation, why: str
+    kind: str, which: str, others: Sequence[Operation], culprit: Operation, why: str
 ) -> Anomaly:
-    """An anomaly with a sentence for each operation. ``why`` follows that of the culprit."""
+    """An anomaly with a sentence for each operation.
+
+    The clause ``which`` says what is wrong with the culprit's answer. ``why`` follows its step.
+    """
+    answer = f"{asked(culprit)}{in_key(culprit.call.key)} returned {brief(culprit.result)}"
     steps = {it.index: _step(it) for it in others} | {culprit.index: f"{_step(culprit)} {why}"}
-    found = anomaly(kind, sentence, [*others, culprit])
+    found = anomaly(kind, f"The call {answer}, which {which}.", [*others, culprit])
     return replace(found, steps=tuple(steps[it] for it in found.operations))
 
 
@@ -100,11 +109,12 @@ def _step(it: Operation) -> str:
 def clearest_first(
     check: str,
     found: Sequence[Anomaly],
-    scope: str,
+    keys: Sequence[Sequence[Operation]],
+    answers: int,
     unknown: str | None,
-    figures: Mapping[str, Value],
 ) -> CheckResult:
     """Like :func:`result_of`, but the anomalies with the fewest operations come first."""
     ordered = sorted(found, key=lambda it: (len(it.operations), it.at_ns))
-    result = result_of(check, ordered, scope, unknown, figures)
+    scope = f"{counted(answers, 'answer')} on {counted(len(keys), 'key')}"
+    result = result_of(check, ordered, scope, unknown, {"answers": answers, **_races(keys)})
     return replace(result, anomalies=tuple(ordered[: len(result.anomalies)]))

@@ -7,13 +7,11 @@ from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
-from harness.checker.anomalies.results import SHOWN, counted, in_key
+from harness.checker.anomalies.results import SHOWN, counted
 from harness.checker.application.keys import (
-    asked,
-    brief,
+    before,
     clearest_first,
     keys_of,
-    races,
     untested,
     violation,
 )
@@ -67,9 +65,7 @@ class ModelCheck:
             )
         elif all(it is None for it in answers):
             unknown = unknown or "no call returned a result to compare with the model"
-        scope = f"{counted(len(answers), 'answer')} on {counted(len(keys), 'key')}"
-        figures = {"answers": len(answers), **races(keys)}
-        return clearest_first(self.name, found, scope, unknown, figures)
+        return clearest_first(self.name, found, keys, len(answers), unknown)
 
 
 def _search(
@@ -84,14 +80,10 @@ def _search(
         ]
         left = [it for it in judged if it.limit]
         if wrong := [
-            (it.culprit, _before(it.culprit, it.operations)) for it in judged if it.culprit
+            (it.culprit, before(it.culprit, it.operations)) for it in judged if it.culprit
         ]:
             break
     return wrong, left
-
-
-def _before(culprit: Operation, calls: Sequence[Operation]) -> list[Operation]:
-    return [it for it in calls if it.start <= (culprit.end or 0) and it.index != culprit.index]
 
 
 def _explained(
@@ -117,7 +109,7 @@ def _explained(
     # A change can be legal in its state, and still contradict the answers of overlapping calls.
     is_clear = held.legal != UNCLEAR and call.function.reads
     instead = "" if is_clear and held.legal else _instead(states, culprit, shown, Budget(limits))
-    found = _violation(culprit, _before(culprit, shown), instead)
+    found = _violation(culprit, before(culprit, shown), instead)
     return replace(found, legal=held.legal if is_clear else (), lane=held.lane)
 
 
@@ -133,7 +125,6 @@ def _instead(states: States, culprit: Operation, calls: Sequence[Operation], bud
 
 
 def _violation(culprit: Operation, others: Sequence[Operation], instead: str = "") -> Anomaly:
-    answer = f"{asked(culprit)}{in_key(culprit.call.key)} returned {brief(culprit.result)}"
-    sentence = f"The call {answer}, which the model allows in no order of the calls."
+    which = "the model allows in no order of the calls"
     why = f"{instead}No order of these calls explains all answers."
-    return violation(UNLIKE_THE_MODEL, sentence, others, culprit, why)
+    return violation(UNLIKE_THE_MODEL, which, others, culprit, why)

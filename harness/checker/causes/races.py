@@ -6,7 +6,7 @@ from itertools import combinations
 
 from harness.core.causes import Cause
 from harness.core.circumstances import named_by
-from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL
+from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.isolation import SERIALIZABLE
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
@@ -18,8 +18,10 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     Otherwise the cause of such an anomaly is unknown. The other rules do not apply, because they
     must know which calls have written something.
     """
-    if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL):
+    if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE):
         return None
+    for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):
+        return Cause(evidence=("This is no race." if it == anomaly else it.sentence,))
     pairs = combinations(named_by(record, anomaly), 2)
     overlap = any(one.end is not None and other.start <= one.end for one, other in pairs)
     if not overlap or any(it.asked_ns <= (anomaly.at_ns or 0) for it in record.faults):

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from harness.checker.anomalies.results import listed
+from harness.checker.application.alone import WithSingleClient
 from harness.checker.application.invariants import InvariantCheck
 from harness.checker.application.orders import ModelCheck
 from harness.checker.checks.appends import AppendCheck
@@ -76,8 +77,8 @@ _ALL: tuple[Checker, ...] = (
     AvailabilityCheck(),
     RevisionCheck(),
     CriticalErrors(),
-    InvariantCheck(),
-    ModelCheck(),
+    WithSingleClient(InvariantCheck()),
+    WithSingleClient(ModelCheck()),
     *INVARIANTS,
 )
 

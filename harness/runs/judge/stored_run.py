@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from harness.checker.application.alone import require_no_mistake
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
 from harness.checker.invariants.checks import unplanned
@@ -23,7 +22,6 @@ from harness.runs.judge.verdict import ending_again
 from harness.runs.plan import plugins
 from harness.runs.plan.plugins import with_plugins
 from harness.store import load_evidence, load_meta
-from harness.store.rehearsal import load_rehearsal
 
 
 def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
@@ -75,7 +73,7 @@ def _application(path: Path, record: RunRecord) -> Application | None:
     """The application of a run, as its file is now.
 
     Raises:
-        UsageError: it has other methods, or does not fit the calls of the single client.
+        UsageError: it has other methods.
     """
     app = plugins.application(record.plan.spec.workload) if record.plan else None
     if app is None:
@@ -84,5 +82,4 @@ def _application(path: Path, record: RunRecord) -> Application | None:
     for it in load_meta(path).functions:
         if (it.name, it.changes, *it.parameters) not in now:
             raise UsageError(f"{it.name} was removed or declared differently. Make a new run.")
-    require_no_mistake(app, load_rehearsal(path))
     return app

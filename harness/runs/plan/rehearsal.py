@@ -1,7 +1,7 @@
 """One client calls an application's methods, one after the other and without faults.
 
 Before the load it makes random calls. Afterwards it repeats the calls that led to a wrong answer.
-A wrong invariant or model then ends the run as a mistake, and is not taken for a violation.
+So an ordinary bug, or a wrong invariant or model, is not taken for a race or the effect of a fault.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from random import Random
 
-from harness.checker.application.alone import first_mistake
+from harness.checker.application.alone import Mistake, first_mistake
 from harness.checker.application.keys import never_succeeded
 from harness.checker.checks.registry import CHECKERS
 from harness.core.application import Application
@@ -55,20 +55,22 @@ class Rehearsal:
     """The number of nodes that have taken no change."""
 
     async def run(self) -> list[Sequence[Operation]]:
-        """Returns the calls of each key.
+        """Returns the calls of each key, up to the first answer that is wrong twice.
 
         Raises:
-            UsageError: an answer is wrong twice, or a method never succeeds.
+            UsageError: a method raises an exception twice, or never succeeds.
         """
         now = asyncio.get_running_loop().time
         until = now() + ENOUGH_S
         made: list[Operation] = []
         for length in LENGTHS:
             done, found = await self._try(self._calls(length))
+            if found and found.check:
+                return [*self._right, done]
             # A follower may refuse changes, or fail in any other way.
             is_telling = _has_changes(done) or self._turn >= len(self.nodes)
-            if found and (is_telling or done[found[0]].outcome is Outcome.OK):
-                raise UsageError(found[1])
+            if found and is_telling:
+                raise UsageError(found.sentence)
             self._right += [done] if _has_changes(done) and not found else []
             made += done
             working = {it.call.f for it in made if it.outcome is Outcome.OK}
@@ -93,7 +95,7 @@ class Rehearsal:
                     done, found = await self._try(calls)
                     if _has_changes(done) or now() > until:
                         break
-                if found and done[found[0]].outcome is Outcome.OK:
+                if found and found.check:
                     return [done] if await self._works_as_before() else []
                 if now() > until:
                     break
@@ -131,14 +133,12 @@ class Rehearsal:
                 return False
         return True
 
-    async def _try(
-        self, calls: Sequence[Call]
-    ) -> tuple[Sequence[Operation], tuple[int, str] | None]:
+    async def _try(self, calls: Sequence[Call]) -> tuple[Sequence[Operation], Mistake | None]:
         """Makes calls on a new key. Returns them, and their mistake if it repeats."""
         done = await self._make(calls)
         if found := first_mistake(self.app, done):
             # A replica that lags is no mistake. If it breaks a promise, the load shows it.
-            done = await self._make(calls[: found[0] + 1], SETTLE_S)
+            done = await self._make(calls[: found.place + 1], SETTLE_S)
             found = first_mistake(self.app, done)
         self._turn += not _has_changes(done)
         return done, found

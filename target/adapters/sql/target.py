@@ -50,8 +50,6 @@ because a script may still be creating them."""
 class SqlTarget(CustomTarget):
     """A SQL database."""
 
-    extra = "sql"
-    """The extra of the package that has the drivers."""
     client_class = SqlClient
 
     def __init__(self, options: TargetOptions) -> None:
