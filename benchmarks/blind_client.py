@@ -1,4 +1,4 @@
-"""A client for the reference server, as a user would write it from docs/raft-protocol.md."""
+"""A client for the reference server, as a user would write it from target/http.py."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ FIRST_SEEDS = {
     "members": {17: 22, 18: 1},
     "duplicate": {32: 1},
 }
-"""The mix of each bug, and the first seed that finds it (docs/track-record.md)."""
+"""The mix of each bug, and the first seed that finds it."""
 
 SEEDS = 120
 LIGHT_SEEDS, LIGHT_RATE = 30, 50

@@ -2,6 +2,10 @@
 
 The client cannot know whether such a request took effect. A driver that sends it again may apply
 it twice, and one that reuses the connection may take a late answer for that of the next request.
+
+The fault hits 15 to 35 % of the TCP segments with data that servers send to clients, in periods of
+0.4 s. The harness samples the leader only between these periods. It acts in each node's firewall,
+so it does not depend on the client or its protocol.
 """
 
 from __future__ import annotations

@@ -85,6 +85,9 @@ class Family:
 
     A subclass sets the attributes that have no value here and defines ``draw``. See
     docs/extending.md.
+
+    ``capability`` is what the runtime must be able to do, and ``colour`` is a name in
+    ``reports/palette.py``.
     """
 
     name: str

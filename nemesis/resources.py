@@ -3,6 +3,8 @@
 The kernel may kill a server that gets no more memory, and a server that cannot open files or
 connections may exit. Such servers are restarted when the limit is lifted. Until then, no other
 fault kills a server that has a limit.
+
+The limit on open files needs CAP_SYS_RESOURCE if the server runs as another user.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 If the run did not pass, at least one test case fails. If the run tested too little, no check counts
 as passed.
+
+The settings are properties of the test suite. The test case ``adequacy`` has the time of the run.
 """
 
 from __future__ import annotations

@@ -1,7 +1,63 @@
 """The HTTP interface for clients: the small part of HTTP/1.1 that a key-value store needs.
 
 The requests on a connection are answered one after the other. Connections are kept alive by
-default. :func:`route` translates a request; docs/raft-protocol.md lists all of them.
+default. :func:`route` translates a request.
+
+Keys are percent-encoded. The module ``state_machine`` defines the operations and conditions::
+
+    GET  /v1/kv/KEY
+    PUT  /v1/kv/KEY            {"value": V}
+    POST /v1/kv/KEY/cas        {"expect": V, "value": W}
+    POST /v1/kv/KEY/append     {"value": V}; also add and enqueue
+    POST /v1/kv/KEY/increment  {"delta": N}
+    POST /v1/kv/KEY/next       also dequeue and acquire
+    POST /v1/kv/KEY/release    {"token": N}
+    POST /v1/txn               {"steps": [[OP, KEY, V], …]}
+    POST /v1/snapshot          {"keys": [KEY, …], "holding": [N, …]}
+    GET  /v1/status
+    POST /v1/transfer          {"to": "n2"}
+    POST /v1/members           {"learner": "n4", "identity": N}, {"promote": …} or {"remove": …}
+    POST /v1/compact
+
+``snapshot`` returns the values of the keys at one instant, and then the names of the registers that
+hold each number N. Only the leader accepts ``transfer`` and ``members``. With ``"after": INDEX``, a
+request is refused if the members have changed since the configuration INDEX. The status shows the
+index as ``config``. A node that lost its disk must be removed, added as a learner with its new
+identity, and promoted.
+
+In an answer, ``node`` is the node that answered. ``index`` and ``term`` identify the log entry of a
+write. For a read, they identify the last entry that the node had applied.
+
+To repeat a write safely, add ``"session": TEXT, "seq": N`` to its body. A session sends one write
+at a time and increases N for each new write. If you repeat the last write with the same N, at any
+node, the write takes effect only once and has the same answer. The newest 20,000 sessions are
+remembered.
+
+An error has an HTTP status of 400 or more and the body ``{"error": WORD, "definite": BOOL, …}``. If
+``definite`` is true, this request had no effect and never will. But an earlier attempt of the same
+write may still take effect.
+
+- ``bad_request`` (400 to 413): The request is not valid. ``message`` says why.
+- ``bad_argument``, ``unknown_operation`` (400): The operation or its argument is not valid.
+- ``mismatch`` (409): The key has another value than expected, the lock has another holder, or a
+  condition of a transaction does not hold.
+- ``wrong_type`` (409): The key has another type.
+- ``superseded`` (409, not definite): The session has already sent a later write, so the answer to
+  this write is not stored any more.
+- ``no_leader`` (503): There was no leader for 600 ms, or for two election time-outs if that is
+  longer.
+- ``not_leader`` (503): Only the leader accepts this request.
+- ``busy`` (409): Another change of the members is not committed yet, or the leader has not
+  committed an entry of its term.
+- ``behind`` (409): The learner lacks too many log entries to be promoted.
+- ``changed_since`` (409): The members have changed since the configuration that the request names
+  with ``"after"``.
+- ``member_exists``, ``no_member``, ``last_voter`` (409): The node is already a member, is not a
+  member, or is the last voter.
+- ``leader_changed`` (503, not definite): The leader lost its role before it answered. The next
+  leader may keep or drop the write.
+- ``timeout`` (504, not definite): The leader did not answer within 2 s, or a quorum did not store
+  the write within 10 s.
 """
 
 from __future__ import annotations

@@ -7,6 +7,13 @@
 - ``harness.agent exported FD`` does the same, and runs each server in an exported image.
 - ``harness.agent guest`` controls servers on a machine of the user.
 - ``harness.agent hello`` prints which faults are possible on this host, and exits.
+
+The agent ends when its standard input closes, or after SIGTERM, SIGINT or SIGHUP. It then kills the
+servers, ends the containers and removes the resource limits. Containers that the harness did not
+start (``borrow``) continue, without the agent's firewall rules.
+
+The agent prints to standard error what it could not undo. If it cannot work on this host, it prints
+the reason and ends with status 1.
 """
 
 from __future__ import annotations

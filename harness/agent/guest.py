@@ -42,7 +42,7 @@ CHUNK_BYTES = 1 << 18
 
 
 class Guest(Agent):
-    """Adds the requests for the user's machines. docs/agent-protocol.md describes them."""
+    """Adds the requests for the user's machines."""
 
     def __init__(
         self, journal: Journal, ssh_connection: str = "", path: str = "", sudo: str = ""
@@ -94,6 +94,7 @@ class Guest(Agent):
     # -- the machine -----------------------------------------------------------------------------
 
     def _do_hello(self, probe: bool = False) -> Answer:
+        """Also returns ``ssh``, ``executable``, ``root``, and the refusal of ``sudo``."""
         answer = super()._do_hello() | {"ssh": self._ssh, "executable": sys.executable}
         answer |= {"root": os.geteuid() == 0, "sudo": self._sudo}
         if probe:
@@ -102,11 +103,18 @@ class Guest(Agent):
         return answer
 
     def _do_time(self) -> Answer:
+        """Returns ``monotonic_ns`` and ``wall_ns``."""
         return {"monotonic_ns": time.monotonic_ns(), "wall_ns": time.time_ns()}
 
     async def _do_adopt(
         self, node: str, service: Mapping[str, Any], roles: Sequence[str], address: str = ""
     ) -> Answer:
+        """Finds the server, and keeps other runs away from it.
+
+        Changes nothing. Returns ``words`` for the user, ``addresses``, the UDP ``port`` for probes,
+        the ``folder`` of a ``command``, and ``lacks`` {capability: reason}. The ``kind`` of a
+        service is ``unit``, ``container``, ``pid_file``, ``pod`` or ``command``.
+        """
         found = services.make(service)
         words = await found.find()
         netns = found.open_network()
@@ -158,6 +166,7 @@ class Guest(Agent):
             raise
 
     async def _do_recover(self, dry_run: bool) -> Answer:
+        """Undoes the journals of lost runs. Returns what it has ``found``."""
         found = []
         for journal in Journal.lost():
             found += [f"{kind} of {node}" for kind, node, _ in journal.entries()] or ["a journal"]
@@ -166,6 +175,10 @@ class Guest(Agent):
         return {"found": found}
 
     async def _do_restore(self, node: str, dry_run: bool) -> Answer:
+        """Removes rules and limits and resumes the server, without a journal.
+
+        Returns what it has ``found``.
+        """
         found = []
         if rules.remove_all([self._machine(node).netns], dry_run=dry_run):
             found.append(f"{RULES} of {node}")
@@ -182,6 +195,10 @@ class Guest(Agent):
     # -- links -----------------------------------------------------------------------------------
 
     def _do_peers(self, nodes: Mapping[str, tuple[list[str], int]], spared: list[int]) -> None:
+        """Introduces the nodes of other agents.
+
+        No rule applies to the spared ports, or to that of the agent's own SSH connection.
+        """
         self._spared |= {*spared}
         for node, (addresses, port) in nodes.items():
             if node not in self._machines:
@@ -209,6 +226,7 @@ class Guest(Agent):
     # -- servers ---------------------------------------------------------------------------------
 
     async def _do_launch(self, node: str, argv: list[str], env: dict[str, str]) -> None:
+        """Starts the server. Only a ``command`` uses ``argv`` and ``env``."""
         async with self._turns[node]:
             service = self._service(node)
             if isinstance(service, Command):
@@ -265,19 +283,23 @@ class Guest(Agent):
     # -- files -----------------------------------------------------------------------------------
 
     def _do_create(self, node: str) -> None:
+        """Creates the folder of a ``command``."""
         self._record(SERVER, node)
         self._command(node).create()
 
     def _do_put(self, node: str, name: str, data: str, mode: int) -> None:
+        """Appends ``data`` to a file in the folder of a ``command``."""
         self._command(node).put(name, base64.b64decode(data), mode)
 
     def _do_read(self, node: str, name: str, offset: int) -> Answer:
+        """Returns a part of a file in the folder of a ``command``."""
         with suppress(FileNotFoundError), self._command(node).path(name).open("rb") as file:
             file.seek(offset)
             return {"data": base64.b64encode(file.read(CHUNK_BYTES)).decode()}
         return {"data": None}
 
     async def _do_log(self, node: str, offset: int) -> Answer:
+        """Returns a part of the server's log since ``adopt``, as base64 ``data``."""
         if offset == 0:
             try:
                 self._logs[node] = (await self._service(node).log())[-LOG_BYTES:]

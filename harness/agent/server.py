@@ -44,7 +44,14 @@ SYNC_POLLS = 50
 class Agent:
     """Executes the requests for one cluster. Each method ``_do_OP`` handles the request ``OP``.
 
-    docs/agent-protocol.md describes the requests.
+    Requests and answers are JSON objects, one per line. Answers may come in another order::
+
+        {"id": 7, "op": "state", "node": "n1"}
+        {"id": 7, "ok": {"state": "running", "pid": 312}}
+        {"id": 8, "error": "no such node: 'n9'"}
+
+    An error also has ``"code": "not running"`` if the server has no running process. A link is
+    ``[from, to]``. A node's *server* is every process in its network namespace except ``init``.
     """
 
     def __init__(self, bridge: Bridge | None = None, channel: socket.socket | None = None) -> None:
@@ -175,6 +182,10 @@ class Agent:
     # -- the cluster -----------------------------------------------------------------------------
 
     def _do_hello(self, probe: bool = False) -> Answer:
+        """Returns ``protocol``, ``python`` and ``network`` (``own`` or ``host``).
+
+        With ``probe``, ``lacks`` says for each tool why it does not work here, or null if it works.
+        """
         answer: Answer = {
             "protocol": PROTOCOL,
             "python": platform.python_version(),
@@ -183,6 +194,11 @@ class Agent:
         return answer | {"lacks": abilities.why_unavailable()} if probe else answer
 
     def _do_build(self, nodes: list[tuple[str, str]], subnet: int = 0) -> Answer:
+        """Creates the ``nodes``, [[node, home], …], in 10.77.``subnet``.0/24.
+
+        This is possible once, in a netns cluster. Returns their ``addresses``, and the clients'
+        address ``hub``.
+        """
         if self._bridge is None:
             raise Refused("nodes can only be built by an agent that was started with 'cluster'")
         if self._machines or len(nodes) > MAX_NODES:
@@ -194,6 +210,10 @@ class Agent:
         return {"addresses": addresses, "hub": self._bridge.join(subnet)}
 
     def _do_register(self, node: str, init: int, address: str, home: str) -> None:
+        """Adds a container that the harness started.
+
+        The process ``init`` keeps the container alive.
+        """
         if node in self._machines:
             raise Refused(f"{node} is already registered")
         self._add(Machine(node, address, linux.open_netns(init), Path(home), init))
@@ -226,6 +246,12 @@ class Agent:
     def _do_firewall(
         self, how: str, clients: str = "", observers: Sequence[str] = (), lease: bool = False
     ) -> Answer:
+        """Prepares the firewall once.
+
+        Returns ``why`` the agent chose its tool. ``how`` is ``auto``, ``nft`` or ``iptables``.
+        ``clients`` are addresses, separated by commas. Nodes without a majority cannot receive from
+        the ``observers``. With ``lease``, all rules expire unless the agent renews them.
+        """
         if self._links is not None:
             raise Refused("the firewall exists already")
         others = {CLIENTS: clients.split(",") if clients else [], OBSERVERS: observers}
@@ -251,14 +277,27 @@ class Agent:
         return self._links
 
     def _do_starting(self) -> None:
+        """Prepares the start of a container that the harness did not start.
+
+        Until ``borrow``, this container has no rules. So while any link is cut, all nodes drop
+        packets from the addresses of stopped nodes.
+        """
         self._link_controls().update()
 
     def _do_cut(self, links: list[Link], rejected: Sequence[Link] = ()) -> None:
+        """Drops all packets on these links and on no others.
+
+        On ``rejected`` links, TCP senders get a reset.
+        """
         controls = self._link_controls()
         verdicts = {self._link(*pair): "reject" for pair in rejected}
         controls.cut(verdicts | {self._link(*pair): "drop" for pair in links})
 
     def _do_dropped(self) -> Answer:
+        """Returns the packets dropped since ``firewall``: ``links`` [[from, to, packets], …].
+
+        Fails if the lease of the current cut has expired, or another program has removed its rules.
+        """
         counts = self._link_controls().dropped()
         return {
             "links": [
@@ -267,42 +306,65 @@ class Agent:
         }
 
     async def _do_traffic(self, seconds: float) -> Answer:
+        """Counts the packets between nodes for this time.
+
+        Returns ``links`` [[from, to, packets], …]. Send no ``cut`` or ``dropped`` meanwhile.
+        """
         counts = await self._link_controls().traffic(seconds)
         return {"links": [[*link, count] for link, count in sorted(counts.items())]}
 
     async def _do_connections(self, listen_s: float) -> Answer:
+        """Returns ``nodes``: the sockets of each server, or null if they are unknown.
+
+        ``listen_s`` is how long to wait for datagrams.
+        """
         return {"nodes": await self._link_controls().connections(listen_s)}
 
     def _do_shape(self, links: list[tuple[str, str, dict[str, Any]]]) -> None:
+        """Gives the ``links``, [[from, to, behaviour], …], a behaviour.
+
+        All other links become normal. The module ``network.delayer`` defines the behaviours.
+        """
         controls = self._link_controls()
         controls.shape({self._link(source, to): Behaviour(**how) for source, to, how in links})
 
     def _do_let_go(self, link: Link, packets: int | None) -> None:
+        """Forwards the oldest packets that wait because of ``holds``."""
         self._link_controls().shaper.release(self._link(*link), packets)
 
     def _do_shaped(self) -> Answer:
+        """Returns the counts since ``firewall``: ``links`` [[from, to, counts], …]."""
         counts = self._link_controls().shaper.counts()
         return {"links": [[*link, count] for link, count in counts.items()]}
 
     def _do_send_probes(self, links: list[tuple[str, str, int]]) -> None:
+        """Sends a datagram with the number over each link, with IPv4 and IPv6."""
         for source, to, number in links:
             self._probes.send(self._link(source, to), number)
 
     async def _do_await_probes(self, links: list[tuple[str, str, int]], timeout_s: float) -> Answer:
+        """Returns the ``links`` over which these datagrams have arrived."""
         probes = [(self._link(source, to), number) for source, to, number in links]
         return {"links": await self._probes.arrived(probes, timeout_s)}
 
     async def _do_round_trip(self, link: Link, timeout_s: float) -> Answer:
+        """Returns the round-trip time ``ns`` of a datagram, or null if there is no reply."""
         return {"ns": await self._probes.round_trip(self._link(*link), timeout_s)}
 
     def _do_served(self) -> Answer:
+        """Returns the TCP ports on which the nodes listen: ``ports`` {node: [port, …]}."""
         ports = {node: machines.listening_ports(it) for node, it in self._machines.items()}
         return {"ports": ports}
 
     def _do_listening(self, node: str) -> Answer:
+        """Returns the ``addresses`` [[host, port], …] on which the node's server listens."""
         return {"addresses": sorted(ServerSockets(self._machine(node)).listening)}
 
     def _do_socket(self, number: int) -> None:
+        """Sends ``number`` and an unconnected TCP socket of the clients' network.
+
+        They go over the agent's unix socket, before the answer.
+        """
         if self._channel is None:
             raise Refused("the agent was started without a channel to pass sockets over")
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as created:
@@ -311,6 +373,11 @@ class Agent:
     # -- clients ---------------------------------------------------------------------------------
 
     def _do_clients(self, channel: int | str, token: str = "", init: int | None = None) -> None:
+        """Prepares the clients' network namespace.
+
+        Without ``init`` it is that of the bridge. The agent sends ``token`` over a named channel,
+        and then answers requests for sockets on it.
+        """
         if self._clients is not None or (init is None and self._bridge is None):
             raise Refused("the clients' network can be prepared once, and never on the host")
         if isinstance(channel, int):
@@ -322,6 +389,7 @@ class Agent:
         self._clients = ClientNetwork(None if init is None else linux.open_netns(init), requests)
 
     def _do_names(self, names: dict[str, list[str]]) -> None:
+        """Sets the names that clients resolve. Only these addresses can be reached."""
         if self._clients is None:
             raise Refused("there is no network for clients yet: send the request 'clients' first")
         self._clients.set_names(names)
@@ -329,28 +397,44 @@ class Agent:
     # -- servers ---------------------------------------------------------------------------------
 
     def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
+        """Starts a server in the node's home, with output to ``log.txt``.
+
+        Only with ``cluster``. Returns its ``pid``.
+        """
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
         skew = self._clock(node).before_exec()
         return {"pid": processes.spawn(self._machine(node), argv, env, skew)}
 
     async def _do_kill(self, node: str) -> None:
+        """Sends SIGKILL until no process of the server is left."""
         await processes.send_until_effect(self._server(node), signal.SIGKILL)
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:
+        """Sends SIGTERM, then SIGKILL. Returns ``ended``: whether SIGTERM was enough."""
         return {"ended": await processes.stop(self._server(node), timeout_s)}
 
     async def _do_pause(self, node: str) -> None:
+        """Stops all processes of the server with SIGSTOP."""
         await processes.send_until_effect(self._server(node), signal.SIGSTOP)
 
     async def _do_resume(self, node: str) -> None:
+        """Continues all processes of the server with SIGCONT."""
         await processes.send_until_effect(self._server(node), signal.SIGCONT)
 
     def _do_state(self, node: str) -> Answer:
+        """Returns the ``state`` and the oldest process's ``pid``.
+
+        The state is ``running``, ``stopped`` or ``gone``.
+        """
         state, pid = processes.state(self._server(node)())
         return {"state": state, "pid": pid}
 
     def _do_wipe(self, node: str, keep: list[str]) -> Answer:
+        """Empties the node's home, except ``log.txt`` and ``keep``.
+
+        The server must not run. Returns the deleted ``bytes``.
+        """
         machine = self._machine(node)
         if machines.server_processes(machine):
             raise Refused(f"{node} cannot be wiped while its server runs")
@@ -363,6 +447,7 @@ class Agent:
         return {"bytes": removed + machines.remove_content(machine.home, kept)}
 
     def _do_clock(self, node: str, **skew: float) -> None:
+        """Writes the skew to ``clock.json`` in the node's home."""
         path = self._machine(node).home / CLOCK
         # Renaming is atomic: a reader sees the old content or the new one, never a part.
         new = path.with_suffix(".new")
@@ -370,23 +455,36 @@ class Agent:
         new.replace(path)
 
     def _do_skew(self, node: str, **skew: float) -> None:
+        """skews the clocks of the node's present and future processes."""
         self._clock(node).begin(skew)
 
     def _do_unskew(self, node: str) -> Answer:
+        """Ends the skew, and returns the number of restored ``processes``."""
         return {"processes": self._clock(node).end()}
 
     def _do_clock_errors(self, node: str) -> Answer:
+        """Returns ``wall_ns``, ``monotonic_ns`` and ``age_ns``.
+
+        The server must have read a clock since the previous request.
+        """
         return self._clock(node).reading()
 
     def _do_copy(self, source: str | None, to: str, moves: dict[str, str], written: bool) -> Answer:
+        """Copies a bind mount with its owners.
+
+        ``moves`` maps old subnets to new ones. Returns ``done``: ``copied``, ``missing``, ``too
+        large`` or ``kept``.
+        """
         original = Path(source) if source else None
         return {"done": copies.copy(original, Path(to), moves, written=written)}
 
     def _do_folders(self, modes: dict[str, int]) -> None:
+        """Creates the folders that are missing."""
         for path, mode in modes.items():
             copies.make_folder(Path(path), mode)
 
     async def _do_reset(self, node: str, folders: list[tuple[str, str]]) -> Answer:
+        """Replaces the content of data folders by a synced copy. Returns the removed ``bytes``."""
         removed = await asyncio.to_thread(copies.reset, [(Path(a), Path(b)) for a, b in folders])
         if self._disks is not None:
             self._disks.ask(node, "settle_all")
@@ -395,6 +493,10 @@ class Agent:
     # -- disks -----------------------------------------------------------------------------------
 
     def _do_disks(self, inside: dict[str, str]) -> None:
+        """Mounts an in-memory file system in each node.
+
+        For a node that is not known yet, the path is in the agent. Possible once.
+        """
         if self._disks is not None:
             raise Refused("the disks exist already")
         self._disks = disks.Disks(list(self._machines.values()), inside)
@@ -405,25 +507,39 @@ class Agent:
         return self._disks.ask(self._machine(node).node, method, **arguments)
 
     def _do_trouble(self, node: str, **faults: Any) -> None:
+        """Replaces the disk's faults."""
         self._ask_disk(node, "obey", **faults)
 
     def _do_disk_counts(self, node: str) -> Answer:
+        """Returns how many writes and syncs were ``refused``, ``slowed`` or ``limited``."""
         counts = self._ask_disk(node, "counts")
         return dict(zip(("refused", "slowed", "limited"), counts))
 
     def _do_damage(self, node: str, how: str) -> Answer:
+        """Damages a file while the server does not run.
+
+        Returns ``where``, or null if the disk is empty.
+        """
         return {"where": self._ask_disk(node, "damage", how=how)}
 
     def _do_stall(self, node: str, chance: float, spared: list[str]) -> Answer:
+        """Leaves a change of a file unanswered with this ``chance``, and then all later ones.
+
+        Returns ``at``, the point between two file operations at which the server waits, or null. A
+        ``chance`` of 0 ends this.
+        """
         return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
 
     def _do_hold_syncs(self, node: str, on: bool) -> None:
+        """Holds or releases all syncs."""
         self._ask_disk(node, "hold", on=on)
 
     def _do_syncs(self, node: str) -> Answer:
+        """Returns how many syncs are ``waiting``, were ``held`` and have ``finished``."""
         return dict(self._ask_disk(node, "syncs"))
 
     def _do_repair(self, node: str) -> None:
+        """Undoes the last damage, unless the damaged part was overwritten."""
         self._ask_disk(node, "repair")
 
     async def _do_power_off(self, node: str) -> Answer:
@@ -446,14 +562,20 @@ class Agent:
         return {"lost": self._ask_disk(node, "lose_power")}
 
     def _do_last_loss(self, node: str) -> Answer:
+        """Returns ``words`` about what the last power loss has undone.
+
+        Also returns the lost files ``of_first_start``, and whether the disk ``was_used``.
+        """
         return dict(self._ask_disk(node, "last_loss"))
 
     def _do_end_set_up(self, settled: bool) -> None:
+        """Makes the files of start scripts durable, or with ``settled`` all files."""
         if self._disks is not None:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "end_set_up", settled=settled)
 
     def _do_listing(self) -> Answer:
+        """Returns the files on each disk: ``nodes`` {node: [[path, size], …]}."""
         if self._disks is None:
             return {"nodes": {}}
         return {"nodes": {node: self._ask_disk(node, "listing") for node in self._machines}}
@@ -463,9 +585,19 @@ class Agent:
     def _do_limit(
         self, node: str, name: str, cpu: float | None, memory: int | None, files: bool
     ) -> None:
+        """Replaces the limits of the server's current processes.
+
+        ``name`` is that of the run. ``cpu`` is in processors, and ``memory`` in bytes above the
+        current use. With ``files``, the processes can open no more files.
+        """
         if self._limits is None:
             self._limits = limits.Limits(name)
         self._limits.limit(self._machine(node), cpu, memory, files=files)
 
     def _do_hits(self, node: str) -> Answer:
+        """Returns how often the limits took effect.
+
+        The counts are ``throttled`` (CPU time), ``refused`` (memory) and ``exhausted`` (open
+        files).
+        """
         return {} if self._limits is None else self._limits.hits(node)

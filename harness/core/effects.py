@@ -13,7 +13,24 @@ from harness.core.cluster import ClockSkew, Link
 
 
 class Effect(StrEnum):
-    """A kind of effect. docs/fault-effects.md says how each one changes a verdict."""
+    """A kind of effect.
+
+    Effects change a verdict as follows:
+
+    - No operation has to succeed while a majority is ``DOWN``, ``PAUSED`` or ``INTERRUPTED``, or
+      has ``ANSWERS_LOST``, or while all links are ``CUT``.
+    - After ``DISK_EMPTIED`` and ``DISK_DAMAGED``, causes are marked as uncertain.
+    - After ``TAIL_LOST``, the checks of traces allow the node to forget the end of its log.
+    - ``availability`` and ``answered-alone`` judge the time of a fault only if it is ``CONFINED``.
+    - ``MEMBERS_CHANGED``: ``answered-alone`` does not judge the run.
+    - ``VOTE_LOST``: ``availability`` counts a majority of the others.
+    - ``LEADER_MOVED``: ``availability`` leaves out the fault's time, even if the fault never began.
+    - ``NO_WRITES``: ``availability`` also judges the reads after the last write.
+
+    The other kinds only appear in explanations. Delayed, held and lost packets and resource limits
+    have no kind of effect. A fault can return effects that last as long as itself in
+    ``Resolved.effects``. A check finds them in ``evidence.faults``.
+    """
 
     DOWN = "down"
     """The fault has ended the server, in any way."""

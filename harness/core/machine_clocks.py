@@ -3,6 +3,17 @@
 The harness asks each machine for its time before, during and after a run. The machine reads its
 clock between the request and the answer, so a reading is wrong by at most half its round trip
 (Cristian 1989). Times between two readings are interpolated, which corrects drift.
+
+The error of a converted time is at most the sum of:
+
+- half the round trip of the slower reading;
+- the change of the offset between the two readings;
+- 0.05 % of the time between them. This assumes that the speeds of two clocks differ by at most
+  0.1 %, unless the readings show more.
+
+Events of two nodes may be in the wrong order if they are closer than the sum of the two largest
+errors. A plug-in check gets the clocks in ``Evidence.clocks``.
+``evidence.clocks[node].to_harness(t)`` converts a time, and ``error_ns`` is the error.
 """
 
 from __future__ import annotations

@@ -1,13 +1,33 @@
 """Reads long histories quickly with the compiled core, which does not know what events mean.
 
 The core pairs calls with completions, and keeps a *sample* of the file: the text of one operation
-of each form. docs/native.md says which operations have the same form. The reader in Python
-interprets the sample. Then the core treats each operation as Python has treated that of the same
-form. For example, it takes the key from the same field.
+of each form (:mod:`harness.core.columns`). The reader in Python interprets the sample. Then the
+core treats each operation as Python has treated that of the same form. For example, it takes the
+key from the same field.
 
 This is right only if Python reads each form in the same way in the sample as in the whole file.
 Some rules depend on all values, such as those for versions. If one of them may apply, or if
 anything else is unusual, the functions here return None, and Python reads the whole file.
+
+These things are unusual:
+
+- a damaged or incomplete line, or UTF-16
+- in JSON, other types than ``invoke``, ``ok``, ``fail`` and ``info``, or other fields than
+  ``process``, ``type``, ``f``, ``key``, ``value``, ``result``, ``error``, ``node``, ``time``,
+  ``index`` and durations such as ``latency_ms``
+- versions, times to live or fencing tokens
+- transactions with other steps than ``r``, ``w`` and ``append``, with values that are not whole
+  numbers, with answers in their calls, or without a ``process``
+- a key, an argument or a result with a map, a set of anything but natural numbers, a Unicode
+  escape, a list with true or false, or a number from 2⁶³ on
+- times as text, events without a time among those with one, or an ``index`` that is lower than the
+  one before it
+- both names and numbers as processes, or some processes below 1,000,000 and some above
+- a different error message in most failed calls
+
+Each guess in ``guesses/order.py`` returns its assumptions. If the sample leads to one without
+``depends_only_on_forms``, Python reads the whole file. A guess that compares the values of
+different operations may not show in the sample, so it also needs a condition here.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Refuses a history that does not fit into memory, before the kernel ends the process."""
+"""Refuses a history that does not fit into memory, before the kernel ends the process.
+
+The free memory is the least that the host, the cgroups and ``ulimit -v`` or ``-d`` leave. It is
+known only on Linux.
+"""
 
 from __future__ import annotations
 

@@ -480,7 +480,7 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
     """The reason why the agent's tools cannot provide a capability. None if they can.
 
     ``abilities`` maps each tool to None if it works, otherwise to the reason why it does not. The
-    agent sends this as ``lacks`` in its answer to ``hello`` (docs/agent-protocol.md).
+    agent sends this as ``lacks`` in its answer to ``hello``.
     """
     match capability:
         case "kill" | "pause" | "clock" | "membership" | "transfer" | "snapshot":

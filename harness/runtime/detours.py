@@ -20,7 +20,11 @@ _BETWEEN_LOOKS_S = 0.2
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """A server's end of a TCP connection. docs/agent-protocol.md describes the fields."""
+    """A server's end of a TCP connection.
+
+    ``sent`` and ``received`` are bytes. ``data_ms`` and ``ack_ms`` are the times since the last
+    data and the last acknowledgement.
+    """
 
     node: str
     local: str

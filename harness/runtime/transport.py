@@ -1,4 +1,4 @@
-"""Starts an agent, sends it requests and ends it (docs/agent-protocol.md).
+"""Starts an agent, sends it requests and ends it.
 
 Runtimes reach the agent in different ways (:class:`Transport`). The protocol is the same.
 """
@@ -119,7 +119,7 @@ class Agent:
             )
 
     async def request(self, op: str, limit_s: float = ANSWER_S, **fields: object) -> Any:
-        """Sends a request and returns the field ``ok`` of its answer (docs/agent-protocol.md).
+        """Sends a request and returns the field ``ok`` of its answer.
 
         Raises:
             EnvironmentFailure: the agent refused, did not answer in time, or has ended.

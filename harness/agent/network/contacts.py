@@ -15,9 +15,12 @@ MAX_CONNECTIONS = 1000
 async def describe(
     machine: Machine, nodes: Mapping[str, str], spared: Collection[int], listen_s: float
 ) -> dict[str, Any] | None:
-    """The connections of one server (docs/agent-protocol.md). None if the kernel hides them.
+    """The connections of one server. None if the kernel hides them.
 
     ``nodes`` maps addresses to their nodes. No rule applies to the ``spared`` ports.
+
+    The result has the listening ``ports``, the ``peers`` that the server talks to, the [node, port]
+    that closed connections have ``called``, and the ``open`` connections.
     """
     try:
         found, senders = ServerSockets(machine), set()

@@ -8,6 +8,9 @@ only if a sender has an IPv6 address.
 The rules of a node stay when its server ends, and disappear with the node's network namespace. So
 they have to be removed only from the user's containers and machines. There they also have a lease:
 the kernel stops to apply them unless the agent writes them again.
+
+nft uses the table ``quorum_cut``, with a set of senders whose elements time out. iptables uses the
+chain ``QUORUM``, with the match ``time``. Neighbour discovery always passes, as ARP does.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ class _Connection(asyncio.Protocol):
 
 
 class Tunnels:
-    """Each public method is the request of the same name (docs/agent-protocol.md)."""
+    """Each public method is the request of the same name."""
 
     def __init__(self, machine: Callable[[str], Machine]) -> None:
         self._machine = machine

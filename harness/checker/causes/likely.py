@@ -1,4 +1,9 @@
-"""The one list of the rules that name a cause. The first rule that has evidence decides."""
+"""The one list of the rules that name a cause. The first rule that has evidence decides.
+
+A cause for lost writes is named only if the chance of a coincidence is below 2 %. A rule about the
+history is skipped if the traces refute it. A hint from traces must fit 80 % of the steps that broke
+the same rule, because one step can fit it by chance.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
 """Finds lost data in recorded transactions, whose final reads are not marked as those of runs are.
 
 The last reads of a key are those that began after its last commit. Most levels allow them to return
-old data. So a write that all of them lack is lost only if a slow replica is no likely explanation
-(docs/transactions.md).
+old data. So a write that all of them lack is lost only if a slow replica is no likely explanation.
+
+The write is lost if they have a later append, or if two clients read at all nodes after all
+changes. If the end of a load on a slow replica can explain them, the verdict is INCONCLUSIVE. A
+single stale read passes, unless the test reads all keys at its end.
 """
 
 from __future__ import annotations

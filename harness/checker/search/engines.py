@@ -1,4 +1,13 @@
-"""The engines: functions that search for a legal order of an object's operations."""
+"""The engines: functions that search for a legal order of an object's operations.
+
+- ``auto``: Uses ``native`` if the compiled core is installed, otherwise ``python``.
+- ``python``, ``monitor``: Uses a monitor if every value is written once, otherwise the
+  antichain search.
+- ``native``: Like ``python``, but searches with the compiled core.
+- ``antichain``: Uses only the antichain search.
+- ``wgl``: Uses the depth-first search of Wing & Gong with Lowe's cache. This engine ignores
+  optional declarations, so it serves as a second opinion.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""Searches for legal orders with the compiled core (``native/``), which is optional."""
+"""Searches for legal orders with the compiled core (``native/``), which is optional.
+
+The core searches without Python's global lock. Every 4 ms it calls Python to check the time and
+memory limits.
+
+For a model that the core lacks, it asks the model in Python for each new state, and remembers the
+answers.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,13 @@
 
 The core returns the first few violations of each kind and counts the others, so Python objects are
 made only for these few.
+
+The core's searches try more steps before they give up, so it may count more cycles and decide more
+levels. It shortens a cycle of more than 50 transactions by the order of the calls.
+
+Python analyses predicates, initial or repeated values, and histories without the order of calls
+(AWDIT and Plume). It also analyses a history for a level that is decided only if promised, unless a
+stronger level holds or a single read violates the level.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Finds the data that a database may have had before the first recorded transaction."""
+"""Finds the data that a database may have had before the first recorded transaction.
+
+For lists, or if other keys began empty, a history with such rows is at best undecided.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Such a register was in a version that does not match. The rows that a read did return count as
 ordinary reads.
+
+A level can stay undecided if it is unknown whether a row was changed, or if a read of nothing fits
+both before an insert and after a delete.
 """
 
 from __future__ import annotations

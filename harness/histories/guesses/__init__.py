@@ -1,1 +1,23 @@
-"""What the events of a file probably mean, where the file does not say it."""
+"""What the events of a file probably mean, where the file does not say it.
+
+A violation is undecided if it disappears in another reading of the file. These things have another
+reading:
+
+- Equal times in JSON or CSV without an ``index``: The events were concurrent.
+- A field like ``ttl``, ``ex`` or ``expires_at``: A key that is missing, or a lock with a new
+  holder, has expired. Without such a field, a missing value counts as lost, unless you record the
+  expiry as a ``delete``.
+- In JSON or CSV, an ``ok`` with a result like ``ERR timeout``: The read failed.
+- An outcome that follows only from a phrase within a longer error, such as ``raft log entry not
+  found``: The outcome is unknown. A code like ``NoSuchKey`` or ``Error 404`` is definite.
+- A set (``#{1 2}``) as the list that a transaction read: The order is unknown, so the read is left
+  out.
+- A field that is not judged: It is the missing key, value or result.
+- Increments with the values 1, 2, 3, …: These are their results.
+- Locks with several values and no key: The values name the locks.
+- ``get`` returns each value once, and then nil: ``put`` and ``get`` are the functions of a queue.
+- Equal lines with times: An operation was recorded twice.
+- A table without times that names its columns again: The parts belong to different runs or clients.
+- A table without a last line end, whose last cell is the beginning of another cell: The last row is
+  cut off.
+"""

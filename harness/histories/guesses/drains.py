@@ -1,4 +1,8 @@
-"""Splits operations that remove several elements from a queue into single dequeues."""
+"""Splits operations that remove several elements from a queue into single dequeues.
+
+The operation counts as one dequeue for each element. The ``drain`` that ended last is assumed to
+have emptied the queue. A ``drain`` without a list may have removed any element.
+"""
 
 from __future__ import annotations
 

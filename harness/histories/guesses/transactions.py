@@ -1,4 +1,11 @@
-"""Guesses for what Elle allows a history of transactions to leave out."""
+"""Guesses for what Elle allows a history of transactions to leave out.
+
+Other tools' files may also have these things:
+
+- No function, or another one than ``txn``: An operation with steps is a transaction.
+- No process: Calls must not overlap. Each transaction counts as the only one of its client.
+- A function whose calls have no value: Its operations are left out, with a warning.
+"""
 
 from __future__ import annotations
 

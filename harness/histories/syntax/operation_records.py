@@ -1,6 +1,9 @@
 """Reads histories that have one record for each operation, with its start, its end and its result.
 
 Each record becomes a call and a completion, which are interpreted like those of other histories.
+
+Porcupine's operations can be printed with Go's ``json.Marshal``. ``Input`` and ``Output`` are
+objects. If the function is a number, 0 is a get, 1 a put, and 2 an append or a ``cas``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,15 @@
 """Reads two text formats for registers: that of AWDIT, and that of Plume, PolySI and IsoVista.
 
 These files have no times. They give only the order of the transactions within each session.
+
+In AWDIT's format, a step is ``r KEY VALUE`` or ``w KEY VALUE``. ``-----`` ends a transaction, and
+``=====`` ends a session.
+
+In Plume's format, a step is ``r(KEY,VALUE,SESSION,TRANSACTION)`` or ``w(…)``. ``TRANSACTION`` is -1
+if it aborted. A transaction that writes only zeros is the initial state, if no other transaction
+writes 0.
+
+In both, a read of 0 from a key to which no transaction wrote 0 is a read of the initial state.
 """
 
 from __future__ import annotations

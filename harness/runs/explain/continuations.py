@@ -2,6 +2,18 @@
 
 A worker process repeats the run once. At the moment, it forks one child after the other. Each child
 finishes the run and checks it.
+
+From the moment on:
+
+- All random choices differ: the delay and the fate of messages, election time-outs, the duration of
+  syncs, what a power loss keeps, and the clients' calls and their times. A shrunk run keeps the
+  calls of its script.
+- Faults that have begun end as planned, and no new fault begins.
+- The load and all faults end at the latest one second after the time of the original violation, or
+  three election time-outs if that is longer. Final reads follow, unless the check reads only the
+  traces.
+
+A continuation counts if the same check finds the same kind of violation.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Names what happened in a period of a run, the likeliest trigger first."""
+"""Names what happened in a period of a run, the likeliest trigger first.
+
+The rarest kinds of events come first. This order is a guess. A jump lies where a choice was made,
+which can be before its effect. For example, the fate of a message is decided when it is sent. A
+fault that hits several leaders in turn starts only once. A node draws its election time-out when it
+last hears from the leader.
+"""
 
 from __future__ import annotations
 

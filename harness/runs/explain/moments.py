@@ -1,4 +1,10 @@
-"""Chooses the moments at which the probability of a violation is measured, and finds its jumps."""
+"""Chooses the moments at which the probability of a violation is measured, and finds its jumps.
+
+A moment gets no further continuations if the first 30 % agree (at least 5). The start and both ends
+of each jump always get all of them, and so do moments within the largest jump. The intervals are
+Wilson's for the number of continuations that were made. They are approximate, because this number
+depends on the first results.
+"""
 
 from __future__ import annotations
 

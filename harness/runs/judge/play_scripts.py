@@ -1,4 +1,9 @@
-"""After the verdict, tries whether a SQL database repeats the anomalies of a run."""
+"""After the verdict, tries whether a SQL database repeats the anomalies of a run.
+
+Nodes that ended with the run are first started anew, without faults. If an anomaly does not repeat,
+the writes of one concurrent transaction are added and rolled back. Suites and shrunk Hypothesis
+scenarios play no scripts.
+"""
 
 from __future__ import annotations
 

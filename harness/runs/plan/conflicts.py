@@ -1,4 +1,8 @@
-"""Which options of a run contradict each other, and which have no meaning alone."""
+"""Which options of a run contradict each other, and which have no meaning alone.
+
+A run has one source of servers and one client. A target's client can call the user's servers. With
+``--client`` or ``--sql``, ``--target NAME`` is only the name of the system in reports.
+"""
 
 from __future__ import annotations
 

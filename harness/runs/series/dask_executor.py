@@ -2,6 +2,8 @@
 
 Every worker makes simulated runs. Workers with the resource ``nodes`` also make runs on real nodes,
 one at a time on each machine.
+
+Workers are faster with ``DASK_DISTRIBUTED__WORKER__PROFILE__ENABLED=False``.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A run needs a new process, because the harness imports clients and plug-ins, and these files differ
 between commits. This module is also the program of that process.
+
+If the bad commit lacks a file of ``--server`` after its build, such as ``.venv/bin/python``, all
+commits use the user's file.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ image, and from services that prepare it. The node works on a copy of it in a se
 For disk faults, the second volume is a tmpfs, in which the agent mounts a disk for each node. The
 engine unmounts a tmpfs volume, with all mounts in it, when its last container ends. That container
 is the agent's, so no mount stays on the host even if the agent is killed.
+
+A service that mounts a node's folder uses the same disk, but keeps running when the node loses
+power. A replaced member gets the initial content again, in a new container.
 """
 
 from __future__ import annotations

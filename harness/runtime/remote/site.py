@@ -20,7 +20,7 @@ class Site:
         command: a command on this host whose standard input and output are those of
             :data:`FIRST_LINE` on the machine.
         nodes: node → its server, as the field ``service`` of the request ``adopt``
-            (docs/agent-protocol.md).
+            (:mod:`harness.agent.guest`).
         addresses: node → the address at which the other nodes reach it. Default: the address at
             which SSH reached the machine.
         reached_at: node → the address at which this host reaches it. Default: the same.

@@ -2,6 +2,11 @@
 
 The server is ``rnacos``, a rewrite in Rust with the same interface. To test Nacos itself, use
 ``--target nacos --compose examples/nacos/docker-compose.yml``.
+
+The client needs the HTTP interface v1, which Nacos 2 has. Nacos 3.0 and 3.1 have it only with the
+setting ``nacos.core.api.compatibility.admin.enabled=true``, and later versions lack it.
+
+The error ``did not find the Leader node`` can follow a write that was done.
 """
 
 from __future__ import annotations
