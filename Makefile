@@ -13,7 +13,7 @@ PYTEST := $(BIN)/pytest --numprocesses 3 --dist loadscope --no-loadscope-reorder
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation clean soak native wheel repair
+.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation clean soak native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -64,6 +64,12 @@ isolation: $(VENV)/.installed-dev
 	    PATH="$$(printf '%s/bin:' $$folders)$$PATH" \
 	    $(BIN)/harness suite examples/isolation.toml --out runs/isolation $(ARGS) || [ $$? = 1 ]
 	$(BIN)/python -m benchmarks.isolation runs/isolation
+
+# Writes the pages that are generated from the code.
+docs: $(VENV)/.installed
+	$(BIN)/python -m tests.option_reference > docs/options.md
+	$(BIN)/python -m tests.feature_table > docs/features.md
+	$(BIN)/python -m tests.config_schema > docs/harness.schema.json
 
 lint: $(VENV)/.installed-dev
 	$(BIN)/ruff check .

@@ -37,6 +37,7 @@ nav:
       - Where it runs: environments.md
   - Look up:
       - What works where: features.md
+      - Options: options.md
       - Faults: nemeses.md
       - Acknowledgements and retries: acknowledgements.md
       - Workloads: workloads.md

@@ -21,15 +21,21 @@ from harness.cli import cli
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.hypothesis import SIMULATION
+from tests import option_reference
 
 ROOT = Path(__file__).parents[2]
 PAGES = {path.name: path for path in (ROOT / "README.md", *(ROOT / "docs").glob("*.md"))}
+BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def blocks(name: str) -> list[str]:
     """Returns the code blocks of a page, without their indentation."""
     found = re.findall(r"(?:^    .*\n(?:\s*\n(?=    ))?)+", PAGES[name].read_text(), re.MULTILINE)
     return [textwrap.dedent(block) for block in found]
+
+
+def test_the_reference_of_options_is_up_to_date() -> None:
+    assert PAGES["options.md"].read_text() == option_reference.page() + "\n", "Run `make docs`."
 
 
 def test_the_example_that_checks_a_history_works(
@@ -87,20 +93,20 @@ def test_the_examples_of_clients_show_the_tested_commands_and_code() -> None:
 
 @pytest.mark.parametrize("name", PAGES)
 def test_every_command_and_option_exists(name: str) -> None:
-    text = PAGES[name].read_text()
-    shown = re.findall(r"^    harness ([a-z]+)\b(.*?)(?: #.*)?$", text, re.MULTILINE)
+    text = PAGES[name].read_text().replace("\\\n", "")
+    shown = re.findall(r"^ *harness ([a-z]+)\b(.*?)(?: #.*)?$", text, re.MULTILINE)
     shown += re.findall(r"`harness ([a-z]+)\b([^`]*)`", text)
     for command, arguments in shown:
         assert command in cli.commands, command
         known = getattr(import_module(f"harness.cli.{command}"), f"{command}_command").params
-        options = set(re.findall(r"(?<!\S)(--[a-z-]+)", re.sub(r"'[^']*'", "", arguments)))
+        options = set(re.findall(r"(?<!\S)(--[a-z-]+)", re.sub(r"(['\"]).*?\1", "", arguments)))
         assert options <= {it for param in known for it in param.opts}, arguments
 
 
 @pytest.mark.parametrize("name", PAGES)
 def test_every_link_has_a_target(name: str) -> None:
     page = PAGES[name]
-    prose = re.sub(r"^    .*", "", page.read_text(), flags=re.MULTILINE)
+    prose = re.sub(r"^    .*", "", BLOCK.sub("", page.read_text()), flags=re.MULTILINE)
     for target in re.findall(r"\]\(([^)\s]+)\)", prose):
         path, _, part = target.partition("#")
         if "://" in path:

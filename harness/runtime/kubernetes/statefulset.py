@@ -94,6 +94,8 @@ class StatefulSetRuntime(RemoteRuntime):
         return lines
 
     def lacks(self, capability: str) -> str | None:
+        if capability == "answers":
+            return "clients do not reach the nodes directly"
         if self.spec is None or capability in ("disk", "power", "io"):
             return super().lacks(capability)
         if capability not in _NEED_AGENTS:
