@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from harness.runtime import programs
+from harness.runtime.vm.kernel import KERNEL, get_kernel
 
 
 @click.command("get")
@@ -16,6 +17,7 @@ def get_command(origins: tuple[str, ...]) -> None:
     conda:mongodb@8.0.23   from conda-forge; needs micromamba, mamba or conda
     pypi:pysyncobj@0.3.17  from PyPI
     crate:rnacos@0.8.8     from crates.io; is compiled, which takes minutes
+    debian:linux@6.1       the kernel for --runtime vm
 
     `harness list targets` shows what the known systems need. For your own command, the programs
     are in the subfolder bin:
@@ -25,4 +27,4 @@ def get_command(origins: tuple[str, ...]) -> None:
     harness run --server 'valkey-server --protected-mode no' --nodes 1 --client shop.py
     """
     for origin in origins:
-        click.echo(programs.get(origin))
+        click.echo(get_kernel() if origin == KERNEL else programs.get(origin))

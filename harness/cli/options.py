@@ -21,6 +21,7 @@ GROUPS = {
     "System under test": (
         *("target", "containers", "server", "maelstrom", "upgrade", "nodes", "runtime"),
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
+        *("vm_memory_mb", "vm_env"),
     ),
     "Other machines": (
         *("hosts", "unit", "pid_file", "start_command", "ssh", "kubernetes", "namespace"),

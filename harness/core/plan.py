@@ -14,6 +14,8 @@ from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 REFERENCE = "raft"
 """The name of the reference target."""
+VM = "vm"
+"""The name of the runtime whose engine runs in an emulated machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,8 +191,21 @@ class RunSpec:
     runtime: str = _field(
         "auto",
         "--runtime",
-        "Where the nodes run: auto, docker, netns, sim, or none if the system already runs.",
+        "Where the nodes run: auto, docker, netns, vm, sim, or none if the system already runs.",
         always=True,
+    )
+    vm_memory_mb: int = _named(
+        2048,
+        "--vm-memory",
+        "The memory for all programs and written files of --runtime vm, in megabytes.",
+        least=256,
+        most=65_536,
+    )
+    vm_env: tuple[str, ...] = _named(
+        (),
+        "--vm-env",
+        "The names of environment variables that clients get with --runtime vm.",
+        joined=True,
     )
     bugs: tuple[str, ...] = _field(
         (), "--bug", "Start the reference Raft with a seeded bug (harness list bugs)."

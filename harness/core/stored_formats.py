@@ -70,6 +70,7 @@ STORED = {
     "samples.jsonl": StoredFormat(),
     "statements.jsonl": StoredFormat(),
     "rehearsal.json": StoredFormat(),
+    "vm.json": StoredFormat(),
     "verdict.json": StoredFormat(),
     "explanation.json": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import permutations
 from pathlib import Path
@@ -98,6 +98,8 @@ class PreparedRun:
     own_style: Style | None = None
     rehearsed: Sequence[Sequence[Operation]] = ()
     """The rehearsal of an earlier run, which replaces that of this run."""
+    when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
+    """Returns the run that takes over the started servers. So seeds can share a set-up."""
 
     @property
     def checkers(self) -> tuple[str, ...]:
@@ -243,6 +245,9 @@ async def conduct(
         alone = run.rehearsal(cluster)
         recording.rehearsal = await alone.run() if alone else run.rehearsed
         settings = await ask_settings(target, cluster, simulated=not style.real_time)
+        if run.when_ready is not None:
+            run = run.when_ready()
+            plan = run.plan
         await held.enter_async_context(run.connected(cluster))
         injector = Injector(cluster, target, run.nemeses, journal)
         injector.seen.sets_pace = style.paced

@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import shutil
 import threading
 import traceback
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,7 +21,7 @@ from harness.core.alarm import Alarm
 from harness.core.application import Application
 from harness.core.errors import HarnessError, UsageError
 from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
-from harness.core.machine_clocks import READINGS, REMOTE_TRACE
+from harness.core.plan import VM
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
@@ -30,6 +29,7 @@ from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
+from harness.runs.homes import tidy_homes
 from harness.runs.interruptible import Interruptible
 from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
@@ -38,16 +38,12 @@ from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
 from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
-from harness.runtime.disks import LISTING
 from harness.store.digest import digest
 from harness.store.layout import HISTORY
 from harness.store.load import load_evidence, load_run
 from harness.store.rehearsal import save_rehearsal
 from harness.store.run import RunFolder, save_judgement
 from harness.workloads.definitions import define_functions
-
-KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS)
-"""Files of a node that are kept. The others are listed in files.txt and removed."""
 
 
 def run_once(
@@ -104,9 +100,14 @@ def run_quietly(
     folder.save_plan(plan, getattr(run.workload, "defines", ()))
     try:
         observer(RunStarted(plan, folder.path))
-        with Alarm() as alarm:
-            conducted = _conduct(run, folder, observer, Interruptible(alarm, stop))
-            tidy_homes(folder.nodes)
+        if plan.runtime == VM:
+            from harness.runs.vm.host import conduct_in_vm  # Other runs start sooner without it.
+
+            conducted = conduct_in_vm(run, folder, observer, stop)
+        else:
+            with Alarm() as alarm:
+                conducted = _conduct(run, folder, observer, Interruptible(alarm, stop))
+                tidy_homes(folder.nodes)
         if stop is not None and stop.is_set():
             raise KeyboardInterrupt
         names = [name for name in run.checkers if checkers is None or name in checkers]
@@ -236,22 +237,3 @@ def _judge(
         digest=digest(folder.path),
         interrupted=done.interrupted,
     )
-
-
-def tidy_homes(nodes: Path) -> None:
-    """Keeps the logs and traces of each node. Lists and removes all other files."""
-    for home in sorted(nodes.iterdir()):
-        on_disk = home / LISTING
-        listing = on_disk.read_text().splitlines() if on_disk.is_file() else []
-        for path in sorted(home.rglob("*")):
-            if path.is_file() and path != on_disk:
-                listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
-        (home / "files.txt").write_text("\n".join(listing) + "\n")
-        for path in home.iterdir():
-            if path.name in (*KEEP, "files.txt"):
-                continue
-            with suppress(OSError):
-                if path.is_dir() and not path.is_symlink():
-                    shutil.rmtree(path)
-                else:
-                    path.unlink()

@@ -44,11 +44,11 @@ class Bridge:
         """
         _disable_ipv6()
         self._netlink = Netlink(socket.NETLINK_ROUTE)
-        _bring_up(self._netlink, "lo")
+        bring_up(self._netlink, "lo")
         info = nested(_IFLA_LINKINFO, attribute(_IFLA_INFO_KIND, b"bridge\0"))
         body = _link_header(0) + _name(BRIDGE) + info
         self._netlink.request("creating a bridge", _RTM_NEWLINK, CREATE | EXCLUSIVE, body)
-        _bring_up(self._netlink, BRIDGE)
+        bring_up(self._netlink, BRIDGE)
 
     def join(self, subnet: int) -> str:
         """Gives the bridge its own address in the nodes' subnet, and returns it."""
@@ -78,11 +78,11 @@ class Bridge:
         master = _uint32(_IFLA_MASTER, socket.if_nametoindex(BRIDGE))
         body = _link_header(0) + _name(port) + master + info
         self._netlink.request("creating veth devices", _RTM_NEWLINK, CREATE | EXCLUSIVE, body)
-        _bring_up(self._netlink, port)
+        bring_up(self._netlink, port)
         with linux.in_netns(netns), closing(Netlink(socket.NETLINK_ROUTE)) as node:
-            _bring_up(node, "lo")
+            bring_up(node, "lo")
             _set_address(node, DEVICE, address(number, subnet))
-            _bring_up(node, DEVICE)
+            bring_up(node, DEVICE)
         return netns
 
 
@@ -107,7 +107,8 @@ def _uint32(kind: int, value: int) -> bytes:
     return attribute(kind, struct.pack("=I", value))
 
 
-def _bring_up(netlink: Netlink, device: str) -> None:
+def bring_up(netlink: Netlink, device: str) -> None:
+    """Turns a network device on."""
     header = _link_header(socket.if_nametoindex(device), _IFF_UP, _IFF_UP)
     netlink.request(f"bringing {device} up", _RTM_NEWLINK, 0, header)
 

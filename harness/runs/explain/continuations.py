@@ -21,7 +21,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
-import random
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from functools import partial
@@ -36,8 +35,8 @@ from harness.core.rng import derive
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
-from harness.engine.clients import Pace
 from harness.engine.conduct import Load
+from harness.engine.variation import generators, vary
 from harness.runs.execute import run_quietly
 from harness.runs.explain.forks import SavedFolder, fork, in_workers
 from harness.runs.plan.prepare import prepare_again
@@ -111,14 +110,15 @@ class Continuations:
             queue.at(queue.now_ns + self.found_ns + margin_ns(self.plan), self._end, load, task)
 
         def branch(load: Load, cluster: SimCluster) -> None:
-            saved, generators = SavedFolder(out), _generators()
+            saved, found = SavedFolder(out), generators()
             gc.freeze()  # A collection in a child would copy the memory that it shares.
             for number in numbers:
                 if (child := fork()) == 0:
                     # asyncio forgets the running loop in a new process.
                     asyncio._set_running_loop(cluster.loop)
-                    name = f"continuation/{at_ns}/{number}"
-                    _vary(load, cluster, generators, derive(self.plan.spec.seed, name))
+                    rng = derive(self.plan.spec.seed, f"continuation/{at_ns}/{number}")
+                    cluster.loop.queue.salt = salt = 1 + rng.getrandbits(BITS - 1)
+                    vary(load, found, salt, rng)
                     return
                 send(RESULTS.get(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])))
                 saved.restore()
@@ -141,21 +141,3 @@ class Continuations:
             run.cancel()
         else:
             load.end()
-
-
-def _generators() -> list[random.Random]:
-    """The run's ordinary random generators: those of disks, clients and any workload."""
-    return [it for it in gc.get_objects() if type(it) is random.Random]
-
-
-def _vary(
-    load: Load, cluster: SimCluster, generators: list[random.Random], rng: random.Random
-) -> None:
-    """Changes all random choices from now on, and lets no further fault start."""
-    load.injector.closed = True
-    cluster.loop.queue.salt = salt = 1 + rng.getrandbits(BITS - 1)
-    for generator in generators:
-        # Each new seed depends on the generator's own state, and not on its place in the list.
-        generator.seed(generator.getrandbits(64) << BITS | salt)
-    if isinstance(pace := load.pace, Pace) and pace.rate > 0:
-        pace.shift_s = -rng.random() * pace.threads / pace.rate

@@ -124,6 +124,7 @@ class InlineLiveChecker:
         self._search = _live_check(model, level, replace(LIMITS, time_s=inf))
         self._new = asyncio.Event()
         self._ended = 0
+        self.so_far: LiveVerdict | None = None
 
     def __call__(self, event: RunEvent) -> None:
         """Receives an event of the run. Searches after every :data:`EVERY` operations."""
@@ -132,7 +133,7 @@ class InlineLiveChecker:
         if isinstance(event, Complete):
             self._ended += 1
             if self._ended % EVERY == 0:
-                self._so_far = self._search.check()
+                self.so_far = self._search.check()
                 self._new.set()
 
     async def until_stop(self, journal: Journal) -> None:
@@ -140,11 +141,11 @@ class InlineLiveChecker:
 
         Never returns if ``keep_going`` is set, because the load then continues after a violation.
         """
-        observer = _Observer(journal, self.keep_going)
+        observer = LiveResults(journal, self.keep_going)
         while True:
             await self._new.wait()
             self._new.clear()
-            if observer.take(self._so_far):
+            if self.so_far and observer.take(self.so_far):
                 return
 
 
@@ -177,7 +178,7 @@ class LiveChecker:
             journal.note(f"no live check: {error}")
             return await _for_ever()
         try:
-            observer = _Observer(journal, self.keep_going)
+            observer = LiveResults(journal, self.keep_going)
             assert process.stdout is not None
             async for line in process.stdout:
                 if observer.take(parse(line, LiveVerdict, "the search")):
@@ -222,7 +223,7 @@ async def _end(process: asyncio.subprocess.Process) -> None:
 
 
 @dataclass(slots=True)
-class _Observer:
+class LiveResults:
     """Publishes the results of the live check as events of the run."""
 
     journal: Journal

@@ -92,7 +92,7 @@ def prepare(spec: RunSpec) -> SystemRun:
     if system.remote:  # Finding the nodes needs a connection, so more is checked before.
         make_schedule(replace(named, branches=()), nemeses)
         system.require_functions(make_workload(named, system.target))
-    return _run(system, with_nemeses(system.with_nodes(), system))
+    return prepare_on(system, with_nemeses(system.with_nodes(), system))
 
 
 def prepare_again(plan: Plan) -> SystemRun:
@@ -110,10 +110,11 @@ def prepare_again(plan: Plan) -> SystemRun:
                 f"{' '.join(found)}. Make a new run."
             )
         plan = replace(plan, notes=tuple(system.notes(found)))
-    return _run(system, plan.spec, plan)
+    return prepare_on(system, plan.spec, plan)
 
 
-def _run(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:
+def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> SystemRun:
+    """Prepares a run of a system, with a new plan or with a stored one."""
     workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
     for nemesis in nemeses.values():
         if isinstance(nemesis, FitsTarget):

@@ -17,8 +17,9 @@ from harness.runtime.docker import images, subnets
 from harness.runtime.docker.attached import HOMES
 from harness.runtime.docker.calls import together
 from harness.runtime.docker.engine import ContainerSpec, EngineFailure
-from harness.runtime.docker.hostbase import PYTHON, interpreter
+from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.provisioner import Provisioner
+from harness.runtime.host_python import interpreter
 from harness.runtime.netns import groups
 from harness.runtime.port_forwarder import LOOPBACK
 from harness.runtime.transport import HARNESS

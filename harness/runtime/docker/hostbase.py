@@ -12,16 +12,14 @@ import io
 import platform
 import re
 import shutil
-import subprocess
 import sys
 import sysconfig
 import tarfile
-from collections.abc import Iterable
-from os.path import normpath
 from pathlib import Path
 from typing import IO
 
 from harness.core.errors import EnvironmentFailure
+from harness.runtime.host_python import interpreter, libraries
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PYTHON = "/usr/local/bin/python3"
@@ -73,16 +71,6 @@ def unavailable() -> str | None:
     return None
 
 
-def interpreter() -> Path:
-    """The path of the Python that runs this process.
-
-    In a virtual environment, it is the path of the Python that created the environment.
-    """
-    version = f"{sys.version_info.major}.{sys.version_info.minor}"
-    python = Path(sys.base_prefix, "bin", f"python{version}")
-    return (python if python.exists() else Path(sys.executable)).resolve()
-
-
 def fingerprint() -> str:
     """A hash of what the base image depends on: Python, the C library, the tools, this file."""
     digest = hashlib.sha256(Path(__file__).read_bytes())
@@ -130,32 +118,6 @@ def write(out: IO[bytes]) -> None:
             entry = tarfile.TarInfo(PYTHON.lstrip("/"))
             entry.type, entry.linkname = tarfile.SYMTYPE, str(python)
             tar.addfile(entry)
-
-
-def libraries(programs: Iterable[Path]) -> list[Path]:
-    """The paths of all shared libraries that the programs need.
-
-    ldd may run the program that it inspects, so pass only programs of this host.
-
-    Raises:
-        EnvironmentFailure: this host lacks a library.
-    """
-    # One call for all programs. Its exit status is ignored, because it is an error if one is
-    # static.
-    command = ["ldd", *sorted(map(str, programs))]
-    return parse_ldd(subprocess.run(command, capture_output=True, text=True, check=False).stdout)
-
-
-def parse_ldd(output: str) -> list[Path]:
-    """The paths in ldd's output, sorted and without duplicates.
-
-    Raises:
-        EnvironmentFailure: a library is not found.
-    """
-    missing = re.search(r"(\S+) => not found", output)
-    if missing:
-        raise EnvironmentFailure(f"this host lacks {missing[1]}, which Python or a tool needs")
-    return sorted({Path(normpath(path)) for path in re.findall(r"(/\S+) \(0x", output)})
 
 
 def _tools() -> list[Path]:

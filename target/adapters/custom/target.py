@@ -6,6 +6,7 @@ import asyncio
 import re
 import secrets
 from collections.abc import Mapping
+from dataclasses import replace
 from itertools import chain
 from typing import Any
 
@@ -224,6 +225,10 @@ class CustomTarget:
             return ProgramClient(self._client, cluster, node, options)
         own, pauses = self._node(cluster, node), Pauses.of(options, process)
         return UserClient(self._client, own, self._tokens, options.model, pauses)
+
+    def reseed(self, seed: int) -> None:
+        """Gives later clients another seed, because runs can share a set-up."""
+        self._options = replace(self._options, seed=seed)
 
     def _node(self, cluster: Cluster, name: str) -> Node:
         return Node(name, cluster, self._options.isolation)

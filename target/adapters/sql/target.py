@@ -89,6 +89,11 @@ class SqlTarget(CustomTarget):
     def learned(self, found: Any) -> None:
         self._database.variety, self._database.primary = found
 
+    def reseed(self, seed: int) -> None:
+        super().reseed(seed)
+        self._database.options = replace(self._database.options, seed=seed)
+        self._database.variety = replace(self._database.variety, seed=seed)
+
     def _client_of(self, url: Url) -> Callable[[Node], UrlClient]:
         # The driver's own limit only frees the thread after the client has stopped waiting.
         return partial(UrlClient, url, self._options.operation_timeout_s + 1)

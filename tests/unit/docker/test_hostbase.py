@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.errors import EnvironmentFailure
+from harness.runtime import host_python
 from harness.runtime.docker import hostbase
 from tests.conftest import unavailable
 
@@ -30,7 +31,7 @@ LDD = """\
 
 
 def test_the_output_of_ldd() -> None:
-    assert list(map(str, hostbase.parse_ldd(LDD))) == [
+    assert list(map(str, host_python.parse_ldd(LDD))) == [
         "/lib/x86_64-linux-gnu/libc.so.6",
         "/lib/x86_64-linux-gnu/libm.so.6",
         "/lib64/ld-linux-x86-64.so.2",
@@ -39,11 +40,11 @@ def test_the_output_of_ldd() -> None:
 
 def test_a_missing_library() -> None:
     with pytest.raises(EnvironmentFailure, match=r"libgone\.so\.1"):
-        hostbase.parse_ldd("\tlibgone.so.1 => not found\n")
+        host_python.parse_ldd("\tlibgone.so.1 => not found\n")
 
 
 def test_the_interpreter_is_the_one_that_created_the_virtual_environment() -> None:
-    python = hostbase.interpreter()
+    python = host_python.interpreter()
     assert python.is_file()
     assert not python.is_symlink()
     assert f"{sys.version_info.major}.{sys.version_info.minor}" in python.name
@@ -65,7 +66,7 @@ def test_the_archive_holds_what_a_node_needs(tmp_path: Path) -> None:
         entries = {entry.name: entry for entry in tar}
     library = sysconfig.get_path("stdlib").lstrip("/")
     assert f"{library}/asyncio/__init__.py" in entries
-    assert str(hostbase.interpreter()).lstrip("/") in entries
+    assert str(host_python.interpreter()).lstrip("/") in entries
     assert entries[hostbase.PYTHON.lstrip("/")].issym()
     assert not [name for name in entries if "site-packages" in name or name.endswith(".pyc")]
     # Every user that a node may run as can read the files, and no file belongs to a user of this

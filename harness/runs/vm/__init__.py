@@ -1,0 +1,1 @@
+"""Runs in an emulated machine: the guest runs the engine, and the host checks the result."""

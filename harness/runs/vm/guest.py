@@ -1,0 +1,204 @@
+"""The harness in the guest. It conducts one run on network namespaces, and reports to the host.
+
+It asks for each input as late as possible, so that many runs can share a snapshot.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import json
+import os
+import pickle
+import random
+import socket
+import sys
+import time
+import traceback
+from dataclasses import replace
+from importlib import machinery
+from itertools import count
+from pathlib import Path
+
+from harness.agent.netlink import Netlink
+from harness.agent.network.bridge import bring_up
+from harness.core.errors import HarnessError
+from harness.core.events import RunEvent
+from harness.core.plan import Plan
+from harness.core.tasks import task_group
+from harness.core.units import SECOND
+from harness.engine import PreparedRun, Recording, conduct
+from harness.engine.conduct import Load
+from harness.engine.variation import generators, vary
+from harness.runs.homes import KEEP, tidy_homes
+from harness.runs.judge.live_check import LiveResults
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import prepare_on
+from harness.runs.plan.requirements import as_asked
+from harness.runs.plan.system import System
+from harness.runs.vm import node_command
+from harness.runs.vm.messages import (
+    LEAD_TICKS,
+    PLAN,
+    SECRETS,
+    SET_UP,
+    TICK_NS,
+    Order,
+    Report,
+    SetUp,
+)
+from harness.runs.vm.mirror import Mirror
+from harness.runtime.netns import NetnsRuntime
+from harness.runtime.vm import init
+from harness.store import layout
+from harness.store.codec import parse
+from harness.store.run import RunFolder
+from harness.store.transcripts import STATEMENTS
+
+FOLDER = Path(init.FOLDER)
+TICKS_PER_REPORT = 10
+_GROWING = (layout.META, layout.HISTORY, layout.FAULTS, layout.SAMPLES, STATEMENTS)
+_AT_THE_END = ("files.txt", node_command.OUTPUT, node_command.STATUS)
+
+
+class Guest:
+    """The state of the run."""
+
+    def __init__(self) -> None:
+        self._host = init.Mailbox(init.HARNESS)
+        self._events: list[RunEvent] = []
+        self._mirror = Mirror(FOLDER, ())
+        self._load: Load | None = None
+        self._done = Recording()
+        self._folder = RunFolder(FOLDER, layout.Meta(1, ""))
+        self._folder.nodes.mkdir(parents=True)
+
+    async def run(self) -> None:
+        """Conducts the run. After the last report, the host ends the machine."""
+        try:
+            run = self._prepare()
+            async with task_group() as self._tasks:
+                ticks = self._tasks.create_task(self._tick())
+                subscribers = self._folder, self._events.append
+                await conduct(run, self._folder.nodes, "vm", subscribers, self._done)
+                ticks.cancel()
+        except HarnessError as error:
+            self._done.error = error
+        except Exception as error:  # The host may lack its class.
+            self._done.error = RuntimeError(f"in the guest: {error!r}")
+            (FOLDER / "crash.txt").write_text(traceback.format_exc())
+        tidy_homes(self._folder.nodes)
+        self._finish()
+
+    def _prepare(self) -> PreparedRun:
+        set_up = parse(self._input(SET_UP), SetUp, SET_UP)
+        os.environ.update({**set_up.environment, **json.loads(self._ask(Report(wants=SECRETS)))})
+        os.chdir(set_up.folder)
+        self._plan = plan = set_up.plan
+        self._mirror = Mirror(FOLDER, [*_GROWING, *self._of_nodes(*KEEP)])
+        self._system = System(replace(plan.spec, runtime="auto"))
+        self._system.picked = as_asked(NetnsRuntime())
+        run = prepare_on(self._system, plan.spec, plan)
+        self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
+        self._folder.save_plan(plan, getattr(run.workload, "defines", ()))
+        return replace(run, when_ready=self._with_load)
+
+    def _of_nodes(self, *names: str) -> list[str]:
+        return [f"{layout.NODES}/{node}/{name}" for node in self._plan.nodes for name in names]
+
+    def _with_load(self) -> PreparedRun:
+        self._report()
+        self._plan = plan = parse(self._input(PLAN), Plan, PLAN)
+        init.seed_kernel(plan.spec.seed)
+        random.seed(plan.spec.seed)
+        if reseed := getattr(self._system.target, "reseed", None):
+            reseed(plan.spec.seed)
+        return replace(prepare_on(self._system, plan.spec, plan), on_load=self._on_load)
+
+    def _on_load(self, load: Load) -> None:
+        self._load = load
+        self._obey(self._report())
+
+    def _ask(self, report: Report) -> bytes:
+        return self._host.ask(pickle.dumps(report))
+
+    def _input(self, name: str) -> bytes:
+        gc.freeze()  # Later collections are shorter.
+        for _ in range(LEAD_TICKS):
+            self._ask(Report(soon=name))
+            time.sleep(0.001)
+        return self._ask(Report(wants=name))
+
+    def _now(self) -> int:
+        return self._load.injector.journal.now() if self._load else -1
+
+    def _report(self) -> bytes:
+        answer = self._ask(Report(self._now(), events=self._events, files=self._mirror.news()))
+        self._events.clear()
+        return answer
+
+    async def _tick(self) -> None:
+        for number in count():
+            await asyncio.sleep((TICK_NS - max(0, self._now()) % TICK_NS) / SECOND)
+            is_short = number % TICKS_PER_REPORT
+            self._obey(self._ask(Report(self._now())) if is_short else self._report())
+
+    def _obey(self, answer: bytes) -> None:
+        if not answer or (load := self._load) is None:
+            return
+        order = parse(answer, Order, "order")
+        results = LiveResults(load.injector.journal, self._plan.spec.keep_going)
+        if order.ends_load or (order.found and results.take(order.found)):
+            load.end()
+        if order.seed is not None:
+            init.seed_kernel(order.seed)
+            vary(load, generators(), order.seed, random.Random(order.seed))
+        if order.command:
+            self._tasks.create_task(self._execute(order, load))
+
+    async def _execute(self, order: Order, load: Load) -> None:
+        cluster = load.injector.cluster
+        states = await asyncio.gather(*map(cluster.processes.state, order.nodes))
+        for node, state in zip(order.nodes, states, strict=True):
+            node_command.run_on(cluster, node, state.pid, order.command)
+        self._finish()
+
+    def _finish(self) -> None:
+        self._folder.close()
+        self._ask(Report(events=self._events))
+        last = ["crash.txt", *(f"nodes/*/{it}" for it in _AT_THE_END)]
+        names = [str(it.relative_to(FOLDER)) for name in last for it in FOLDER.glob(name)]
+        for mirror in (self._mirror, Mirror(FOLDER, names)):
+            while files := mirror.news():
+                self._ask(Report(files=files))
+        self._ask(Report(done=self._done))
+
+
+class _Finder(machinery.FileFinder):
+    """Finds modules without a listing. Otherwise each new file beside a client changes the run."""
+
+    def _fill_cache(self) -> None:
+        self._path_cache = self
+
+    def __contains__(self, name: str) -> bool:
+        return True
+
+
+def main() -> None:
+    """Does what all runs have in common, and then conducts a run."""
+    bring_up(Netlink(socket.NETLINK_ROUTE), "lo")
+    NetnsRuntime().missing()  # This loads the kernel's modules.
+    for kind in ("nemeses", "workloads", "checkers"):
+        for name in plugins.found(kind):
+            plugins.load(kind, name)
+    loaders = (
+        (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES),
+        (machinery.SourceFileLoader, machinery.SOURCE_SUFFIXES),
+        (machinery.SourcelessFileLoader, machinery.BYTECODE_SUFFIXES),
+    )
+    sys.path_hooks.insert(0, _Finder.path_hook(*loaders))
+    asyncio.run(Guest().run())
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""An emulated machine in which every run repeats exactly. :mod:`harness.runs.vm` uses it."""

@@ -1,0 +1,95 @@
+"""Answers the FUSE requests (fuse(4)) with which the guest reads the host's files."""
+
+from __future__ import annotations
+
+import errno
+import os
+import posixpath
+import struct
+from collections.abc import Mapping
+
+from harness.agent.disk.operations import Op
+from harness.runtime.vm import cache
+from harness.runtime.vm.inputs import CONTENT, ENTRY, LISTING, MODIFIED, look
+
+_REQUEST = struct.Struct("<4xIQQ16x")
+_FOREVER = 10**9
+_CACHE_LINKS = 1 << 23
+_READ_AHEAD = 128 << 10
+
+
+class FileServer:
+    """A file system that can only be read, and that never changes.
+
+    Attributes:
+        inputs: all questions so far, with their answers. The server has no other state.
+    """
+
+    def __init__(self, inputs: Mapping[str, str], recorded: Mapping[str, str]) -> None:
+        """The answers in ``recorded`` replace today's answers."""
+        self.inputs, self._recorded = {**inputs}, recorded
+        self._paths = {_inode(it): it for it in ("/", *(it.partition(" ")[2] for it in inputs))}
+
+    def __call__(self, request: bytes) -> bytes:
+        """The reply to a request. It is empty if the kernel expects none."""
+        opcode, unique, inode = _REQUEST.unpack_from(request)
+        if opcode in (Op.FORGET, Op.BATCH_FORGET, Op.INTERRUPT):
+            return b""
+        reply = self._reply(opcode, self._paths[inode or 1], request[_REQUEST.size :])
+        error, body = (reply, b"") if isinstance(reply, int) else (0, reply)
+        return struct.pack("<IiQ", 16 + len(body), -error, unique) + body
+
+    def _reply(self, opcode: int, path: str, body: bytes) -> bytes | int:
+        match opcode:
+            case Op.INIT:
+                return struct.pack("<4I4xI40x", 7, 31, _READ_AHEAD, _CACHE_LINKS, 4096)
+            case Op.LOOKUP:
+                path = posixpath.join(path, os.fsdecode(body.rstrip(b"\0")))
+                self._paths[inode := _inode(path)] = path
+                found = self._attributes(path)  # With inode 0, the kernel remembers the absence.
+                return struct.pack("<Q8xQQ8x88s", inode if found else 0, _FOREVER, _FOREVER, found)
+            case Op.GETATTR:
+                return struct.pack("<Q8x88s", _FOREVER, self._attributes(path))
+            case Op.READLINK:
+                return os.fsencode(self._ask(ENTRY, path).split(" ", 2)[2])
+            case Op.READ | Op.READDIR:
+                offset, size = struct.unpack_from("<8xQI", body)
+                if not (digest := self._ask(CONTENT if opcode == Op.READ else LISTING, path)):
+                    return errno.EACCES
+                with cache.path_of(digest).open("rb") as file:
+                    if opcode == Op.READ:
+                        return os.pread(file.fileno(), size, offset)
+                    return _folder_entries(path, file.read(), offset, size)
+            case Op.STATFS:
+                return struct.pack("<40x3I28x", 4096, 255, 4096)
+        # After ENOSYS for OPEN, the kernel opens files without a request, and keeps their pages.
+        return errno.ENOTTY if opcode == Op.IOCTL else errno.ENOSYS
+
+    def _ask(self, kind: str, path: str) -> str:
+        if (question := f"{kind} {path}") not in self.inputs:
+            known = self._recorded.get(question)
+            self.inputs[question] = look(question) if known is None else known
+        return self.inputs[question]
+
+    def _attributes(self, path: str) -> bytes:
+        if not (entry := self._ask(ENTRY, path)):
+            return b""
+        mode, size, _ = entry.split(" ", 2)
+        sizes = int(size), -(-int(size) // 512)
+        return struct.pack("<6Q12x2I", _inode(path), *sizes, *[MODIFIED] * 3, int(mode, 8), 1)
+
+
+def _inode(path: str) -> int:
+    return 1 if path == "/" else int(cache.digest_of(os.fsencode(path))[:15], 16)
+
+
+def _folder_entries(folder: str, listing: bytes, offset: int, size: int) -> bytes:
+    found = b""
+    for number, line in enumerate([b"\4.", b"\4..", *listing.split(b"\0")][offset:-1], offset + 1):
+        kind, name = line[0], line[1:]
+        inode = _inode(posixpath.normpath(posixpath.join(folder, os.fsdecode(name))))
+        entry = struct.pack("<QQII", inode, number, len(name), kind) + name + bytes(-len(name) % 8)
+        if len(found) + len(entry) > size:
+            break
+        found += entry
+    return found

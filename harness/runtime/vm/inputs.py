@@ -1,0 +1,119 @@
+"""What a guest can learn about the host's files.
+
+A question is a kind and a path, such as ``content /usr/bin/etcd``. The answers are all inputs of a
+run. They have no times, owners or inode numbers, so equal files give equal runs on any host.
+"""
+
+from __future__ import annotations
+
+import marshal
+import os
+import stat
+import sys
+import warnings
+from collections.abc import Iterator, Mapping
+from importlib.util import MAGIC_NUMBER
+from pathlib import Path
+
+from harness.runtime.vm import cache
+
+ENTRY = "entry"
+"""Is answered with the mode in octal, the size, and the target of a link."""
+CONTENT, LISTING = "content", "listing"
+"""Are answered with the digest of a file in the cache."""
+MODIFIED = 1_000_000_000
+"""The time of every file, in seconds since 1970."""
+
+_OF_THE_GUEST = ("/proc", "/sys", "/dev", "/run")
+_COMPILED = "__pycache__"
+
+
+def look(question: str) -> str:
+    """Today's answer. It is empty if there is no such file, or if this user cannot read it."""
+    kind, _, name = question.partition(" ")
+    path = Path(name)
+    try:
+        if kind == ENTRY:
+            return _entry(path)
+        return cache.keep(_listing(path) if kind == LISTING else _content(path))
+    except (FileNotFoundError, PermissionError, NotADirectoryError, IsADirectoryError):
+        return ""
+
+
+def changed(inputs: Mapping[str, str]) -> list[str]:
+    """The paths for which an answer is different today."""
+    found = (it for it, answer in inputs.items() if look(it) != answer)
+    return [*dict.fromkeys(map(path_in, sorted(found)))]
+
+
+def path_in(question: str) -> str:
+    """The file that a question is about. A compiled Python file stands for its source."""
+    path = Path(question.partition(" ")[2])
+    return str(_source(path) if path.parent.name == _COMPILED else path)
+
+
+def cached(inputs: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """The questions whose answers are in the cache, each with its digest."""
+    return ((it, answer) for it, answer in inputs.items() if answer and not it.startswith(ENTRY))
+
+
+def _entry(path: Path) -> str:
+    if path.parent.name == _COMPILED:
+        return f"100644 {len(_content(path))} "
+    if path.name == _COMPILED:
+        return "40755 0 "
+    if str(path) in _OF_THE_GUEST or not os.path.lexists(path):
+        return ""
+    found = path.lstat()
+    if stat.S_ISDIR(mode := found.st_mode):
+        return f"{mode | 0o555:o} 0 "
+    if stat.S_ISLNK(mode):
+        return f"{mode:o} {found.st_size} {os.readlink(path)}"  # noqa: PTH115  # Path would tidy it.
+    return f"{mode:o} {found.st_size} " if stat.S_ISREG(mode) else ""
+
+
+def _listing(folder: Path) -> bytes:
+    """For each file: its type as in ``dirent``, its name, and a null byte."""
+    found = b""
+    for path in [] if folder.name == _COMPILED else sorted(folder.iterdir()):
+        # Otherwise a run would change the inputs of the next one.
+        is_output = path.name == _COMPILED or os.path.lexists(path / "latest/plan.json")
+        if not is_output and (entry := _entry(path)):
+            found += bytes([int(entry.split()[0], 8) >> 12]) + os.fsencode(path.name) + b"\0"
+    return found
+
+
+def _content(path: Path) -> bytes:
+    if path.parent.name != _COMPILED:
+        return path.read_bytes()
+    source = _source(path)
+    if path.name == f"{source.stem}.{sys.implementation.cache_tag}.pyc":
+        return compiled(source)
+    # The file of another Python stays valid only if it names the time that its source has here.
+    content = path.read_bytes()
+    is_current = content[4:12] == _stamp(int(source.stat().st_mtime))
+    return content[:4] + _stamp(MODIFIED) + content[12:] if is_current else content
+
+
+def _source(compiled: Path) -> Path:
+    return compiled.parent.with_name(f"{compiled.name.partition('.')[0]}.py")
+
+
+def _stamp(seconds: int) -> bytes:
+    return bytes(4) + (seconds % 2**32).to_bytes(4, "little")
+
+
+def compiled(source: Path) -> bytes:
+    """The ``.pyc`` file of a module. The guest would need a minute to compile the harness."""
+    text = source.read_bytes()
+    path = cache.folder("compiled") / cache.digest_of(os.fsencode(f"{sys.version}{source}") + text)
+    if not path.exists():
+        try:
+            with warnings.catch_warnings(action="ignore"):
+                code = compile(text, source, "exec", dont_inherit=True, optimize=0)
+        except (SyntaxError, ValueError):
+            return b""  # The guest reports the error.
+        head = MAGIC_NUMBER + _stamp(MODIFIED) + len(text).to_bytes(4, "little")
+        # Later versions of the format depend on the reference counts in this process.
+        cache.write(path, head + marshal.dumps(code, 2))
+    return path.read_bytes()

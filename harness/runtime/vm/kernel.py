@@ -1,0 +1,89 @@
+"""Fetches Debian's kernel for virtual machines, without apt and without root."""
+
+from __future__ import annotations
+
+import io
+import lzma
+import os
+import re
+import shutil
+import tarfile
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.core.errors import EnvironmentFailure
+from harness.core.programs import kept
+from harness.runtime.programs import run
+from harness.runtime.vm.cache import digest_of
+
+KERNEL = "debian:linux@6.1"
+MIRROR = "https://deb.debian.org/debian"
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+NEEDS_KMOD = "kmod is missing (Debian: apt-get install kmod)"
+
+
+def modules() -> Path | None:
+    """The folder of the kernel's modules. None if the kernel was not fetched."""
+    return next(kept(KERNEL).glob("lib/modules/*"), None)
+
+
+def get_kernel() -> Path:
+    """Installs the kernel into the cache, unless it is there, and returns its folder.
+
+    Raises:
+        EnvironmentFailure: the installation failed.
+    """
+    folder = kept(KERNEL)
+    if folder.is_dir():
+        return folder
+    if (depmod := shutil.which("depmod", path=SYSTEM_PATH)) is None:
+        raise EnvironmentFailure(f"{KERNEL} could not be installed: {NEEDS_KMOD}")
+    mirror = os.environ.get("HARNESS_DEBIAN_MIRROR", MIRROR)
+    try:
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=folder.parent, prefix=f"{folder.name}.") as scratch:
+            _unpack(_package(mirror), root := Path(scratch, "installed"))
+            (release,) = root.glob("lib/modules/*")
+            if (done := run([depmod, "--basedir", str(root), release.name])).returncode:
+                raise OSError(done.stderr.strip())
+            if not folder.is_dir():  # another process may have been faster
+                root.rename(folder)
+    except (OSError, ValueError, lzma.LZMAError) as error:
+        raise EnvironmentFailure(
+            f"{KERNEL} could not be installed from {mirror}: {error}. HARNESS_DEBIAN_MIRROR can "
+            "name another mirror."
+        ) from error
+    return folder
+
+
+def _package(mirror: str) -> bytes:
+    from urllib.request import urlopen  # slow to load
+
+    def fetch(path: str) -> bytes:
+        with urlopen(f"{mirror}/{path}", timeout=60) as response:
+            return bytes(response.read())
+
+    index = lzma.decompress(fetch("dists/bookworm/main/binary-amd64/Packages.xz")).decode()
+
+    def field(package: str, name: str) -> str:
+        if found := re.search(rf"Package: {re.escape(package)}\n(?:.+\n)*?{name}: (\S+)", index):
+            return found[1]
+        raise ValueError(f"there is no package {package}")
+
+    name = field("linux-image-cloud-amd64", "Depends")
+    package = fetch(field(name, "Filename"))
+    if digest_of(package) != field(name, "SHA256"):
+        raise ValueError(f"{name} has a wrong checksum")
+    return package
+
+
+def _unpack(package: bytes, folder: Path) -> None:
+    """A Debian package is an archive of ``ar``, whose last member has the files."""
+    data = package[package.index(b"data.tar.xz") + 60 :]
+    with tarfile.open(fileobj=io.BytesIO(data), mode="r:xz") as archive:
+        for member in archive:
+            is_needed = member.name.startswith(("./boot/vmlinuz", "./lib/modules/"))
+            if is_needed and member.isfile() and ".." not in member.name:
+                path = folder / member.name
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes((archive.extractfile(member) or io.BytesIO()).read())

@@ -1,0 +1,73 @@
+"""What the runtime ``vm`` needs of this host, and what it offers."""
+
+from __future__ import annotations
+
+import platform
+import shutil
+from collections import defaultdict
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from harness.core.cluster import Provision
+from harness.core.errors import UsageError
+from harness.core.plan import VM
+from harness.runtime.controls import why_unavailable
+from harness.runtime.vm import cache, init, kernel
+from harness.runtime.vm.machine import QEMU
+
+
+def lacks_emulator() -> str | None:
+    """Why no guest can start. The replay of a packed run needs nothing else."""
+    for program, package in ((QEMU, "qemu-system-x86"), ("setpriv", "util-linux")):
+        if not shutil.which(program):
+            return f"{program} is missing (Debian: apt-get install {package})"
+    return None
+
+
+class VmRuntime:
+    """Implements :class:`~harness.core.cluster.Runtime`, but the engine runs in the guest too."""
+
+    name = VM
+
+    def missing(self) -> str | None:
+        """Everything that this host lacks. None if it lacks nothing."""
+        if (platform.machine(), platform.libc_ver()[0]) != ("x86_64", "glibc"):
+            return "the guest runs the programs of this host, which must be x86-64 Linux with glibc"
+        if Path(init.FOLDER).exists():
+            return "a file starts a run when it is imported. Use `if __name__ == '__main__':`"
+        reasons = (
+            lacks_emulator(),
+            None if Path("/sbin/modprobe").exists() else kernel.NEEDS_KMOD,
+            None if kernel.modules() else f"the kernel is missing (harness get {kernel.KERNEL})",
+        )
+        return "; ".join(filter(None, reasons)) or None
+
+    def lacks(self, capability: str) -> str | None:
+        """The guest's kernel allows all faults, so only programs can be missing."""
+        abilities: dict[str, str | None] = defaultdict(lambda: None)
+        for tool in ("nft", "iptables"):
+            if not shutil.which(tool, path=kernel.SYSTEM_PATH):
+                abilities[tool] = f"{tool} is not installed"
+        abilities["nfqueue"] = abilities["nft"] and abilities["iptables"]
+        return why_unavailable(capability, abilities)
+
+    def provision(self, request: Provision) -> NoReturn:  # noqa: ARG002
+        """Raises UsageError."""
+        raise UsageError("This host cannot reach the nodes of the runtime vm. Use netns or docker.")
+
+    def leftovers(self) -> Sequence[str]:
+        """Nothing, because QEMU ends with the harness."""
+        return ()
+
+    clean = leftovers
+
+    def old_images(self) -> Sequence[str]:
+        """The whole cache, because nothing tells which runs a user still wants to repeat."""
+        return [f"the snapshots and files of guests in {cache.root()}"] * cache.root().is_dir()
+
+    def remove_old_images(self) -> Sequence[str]:
+        """Removes the cache. The kernel stays."""
+        found = self.old_images()
+        shutil.rmtree(cache.root(), ignore_errors=True)
+        return found
