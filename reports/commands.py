@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.core.outcome import RunOutcome
-from harness.core.plan import RunSpec
+from harness.core.plan import VM, RunSpec
 from harness.core.run import RunRecord
 from harness.reports.words import clean, folder_command, run_command
 
@@ -56,6 +56,9 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         words = "Repeats the faults and calls in a new cluster."
         words = "Repeats the calls." if plan.runtime == "none" else words
         found["again"] = Command("Reproduce this run", again, words)
+        if plan.runtime == VM and record.history.operations:
+            exactly = folder_command("replay", folder)
+            found["again"] = replace(found["again"], text=exactly, does="Repeats it byte for byte.")
         if outcome is RunOutcome.PASSED and plan.follows:
             words = "Makes 20 runs with different seeds."
             found["seeds"] = Command("Try more seeds", f"{again} --test-count 20", words)
@@ -78,7 +81,7 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             found["shrink"] = Command("Make it smaller", smaller, words)
             # On real nodes, the moments of an explanation are the faults.
             is_explained = record.explanation is not None and record.explanation.complete
-            if not is_explained and (plan.runtime == "sim" or plan.schedule):
+            if not is_explained and (plan.runtime in ("sim", VM) or plan.schedule):
                 words = "Finds when the violation became inevitable."
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)

@@ -9,6 +9,7 @@ from math import inf
 
 from harness.core.explanation import NARROW_NS, Estimate, Explanation, Jump
 from harness.core.findings import finding
+from harness.core.plan import VM
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
@@ -70,7 +71,7 @@ class Curve:
         """
         points = sorted((it for it in explanation.estimates if it.runs), key=lambda it: it.at_ns)
         jumps = [it for it in explanation.jumps if it.before.runs and it.after.runs]
-        is_real = record.plan is not None and record.plan.runtime != "sim"
+        is_real = record.plan is not None and record.plan.runtime not in ("sim", VM)
         starts = [it.asked_ns for it in record.faults if is_real]
         digits = _digits(points)
         rises = tuple(

@@ -61,8 +61,8 @@ def explain_command(
 ) -> int:
     """Find the moment at which the violation of RUN became inevitable, and what happened then.
 
-    A simulated run is repeated up to several moments, and continued from each with other random
-    choices and no further fault. A run on real nodes is repeated with only its first faults. The
+    A run of the runtime sim or vm is repeated up to several moments, and continued from each with
+    other random choices and no further fault. Other runs are repeated with their first faults. The
     result is added to the report of RUN. Ctrl-C ends the search and keeps what is known.
 
     This executes the commands that RUN names, such as its --server, --client and --ssh. Explain
@@ -100,7 +100,9 @@ def _with_meter(inquiry: Inquiry) -> Explanation | None:
     seen: set[int] = set()
     with Meter(inquiry.search.moments) as meter:
 
-        def step(at_ns: int, _result: bool | None) -> None:
+        def step(at_ns: int, result: bool | None) -> None:
+            if inquiry.search.is_slow:
+                meter.line(f"  from {instant(at_ns)}: {RESULTS[result]}")
             if at_ns not in seen:
                 seen.add(at_ns)
                 meter.step(f"moments, now at {instant(at_ns)}")

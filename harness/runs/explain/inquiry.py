@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 from harness import reports
 from harness.core.errors import UsageError
 from harness.core.explanation import Explanation, Jump
+from harness.core.plan import VM
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
@@ -21,10 +22,14 @@ from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.events import Timeline
 from harness.runs.explain.moments import BESIDE_NS, Search, jumps
 from harness.runs.explain.prefixes import Prefixes
+from harness.runs.explain.vm_continuations import VmContinuations
 from harness.runs.judge.cause import with_cause
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.runs.search.shrink import SearchEnded, Signature, signature_of
+from harness.runs.vm.messages import TICK_NS
+from harness.runs.vm.recipe import Repetition
+from harness.runs.vm.replay import repetition
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json
@@ -66,14 +71,20 @@ class Inquiry:
             UsageError: the run has no violation, cannot be repeated, or the user does not allow it.
         """
         plan, signature = plan_of(record, yes=yes), signature_of(record, check, "explain")
-        run = prepare_again(plan)
+        run = repetition(record) if plan.runtime == VM else prepare_again(plan)
         confirm_run(run)
         found_ns = max(0, signature.found_ns(record) or 0)
         anomaly = first_anomaly(record, signature)
-        if run.simulated:
+        if isinstance(run, Repetition):
+            started = {it.id: it.asked_ns for it in record.faults if it.began_ns is not None}
+            timeline = Timeline(record, anomaly, started)
+            marks = _marks(timeline, found_ns, TICK_NS)
+            sample = VmContinuations(plan, signature, found_ns, until, record, run)
+            search = Search(sample, marks, found_ns + TICK_NS, moments, count or REAL_COUNT)
+            search = replace(search, fills_gaps=False, least_gap_ns=2 * TICK_NS, is_slow=True)
+        elif run.simulated:
             timeline = _watch(run, record, anomaly)
-            starts = [it for it in timeline.started.values() if it <= found_ns]
-            marks = sorted({max(0, it + way * BESIDE_NS) for it in starts for way in (-1, 1)})
+            marks = _marks(timeline, found_ns, BESIDE_NS)
             continuations = Continuations(plan, signature, found_ns, until)
             end_ns = found_ns and found_ns + BESIDE_NS
             search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
@@ -88,7 +99,7 @@ class Inquiry:
 
     @property
     def simulated(self) -> bool:
-        """Whether the run is simulated."""
+        """Whether the run can be continued from any moment, as in a simulation."""
         return not self.search.only_marks
 
     def effort(self) -> tuple[int, float]:
@@ -114,10 +125,12 @@ class Inquiry:
         if not estimates:
             return None
         found = tuple(map(self._with_events, jumps(estimates)))
+        method = sentences.method(simulated=self.simulated, scripted=bool(plan and plan.script))
+        method = sentences.IN_VM if plan and plan.runtime == VM else method
         return Explanation(
             self.signature.kind,
             sentences.sentence(estimates, found, simulated=self.simulated, complete=complete),
-            sentences.method(simulated=self.simulated, scripted=bool(plan and plan.script)),
+            method,
             estimates,
             found,
             complete,
@@ -132,6 +145,12 @@ class Inquiry:
             events = tuple(it for it in starts if from_ns <= it.at_ns < to_ns)
             from_ns = events[0].at_ns if events else from_ns
         return replace(jump, events=events, during=tuple(it.id for it in timeline.active(from_ns)))
+
+
+def _marks(timeline: Timeline, found_ns: int, beside_ns: int) -> list[int]:
+    """The moments just before and after the start of each fault that precedes the violation."""
+    starts = [it for it in timeline.started.values() if it <= found_ns]
+    return sorted({max(0, it + way * beside_ns) for it in starts for way in (-1, 1)})
 
 
 def first_anomaly(record: RunRecord, signature: Signature) -> Anomaly:

@@ -47,6 +47,8 @@ class Search:
         only_marks: whether other moments than the marks cannot be measured.
         fills_gaps: whether moments that no rise needs are measured too, for a finer curve.
         observer: gets the moment and the result of each run.
+        least_gap_ns: no moment is measured between two that are this close.
+        is_slow: whether to begin with few moments and runs, because each run takes long.
     """
 
     sample: Sampler
@@ -57,12 +59,15 @@ class Search:
     only_marks: bool = False
     fills_gaps: bool = True
     observer: Callable[[int, bool | None], None] = lambda _at_ns, _result: None
+    least_gap_ns: int = field(default=MILLISECOND, kw_only=True)
+    is_slow: bool = field(default=False, kw_only=True)
     _results: dict[int, list[bool | None]] = field(default_factory=dict)
 
     @property
     def first_count(self) -> int:
         """A moment gets no further runs if this number of runs all have the same result."""
-        return min(self.count, max(3 if self.only_marks else 5, ceil(self.count * 0.3)))
+        least = 3 if self.only_marks else 4 if self.is_slow else 5
+        return min(self.count, max(least, ceil(self.count * 0.3)))
 
     @property
     def failed(self) -> int:
@@ -105,7 +110,7 @@ class Search:
 
     def _spread(self) -> list[int]:
         """The first moments: both ends, and evenly spaced ones, each moved to a mark nearby."""
-        steps = 1 if self.only_marks else max(1, self.moments * 2 // 5 - 1)
+        steps = 1 if self.only_marks or self.is_slow else max(1, self.moments * 2 // 5 - 1)
         chosen = [self.end_ns, 0]
         for step in range(1, steps):
             even_ns = self.end_ns * step // steps
@@ -133,7 +138,7 @@ class Search:
     def _between(self, from_ns: int, to_ns: int) -> int | None:
         if marks := [it for it in self.marks if from_ns < it < to_ns]:
             return marks[len(marks) // 2]
-        if self.only_marks or to_ns - from_ns <= MILLISECOND:
+        if self.only_marks or to_ns - from_ns <= self.least_gap_ns:
             return None
         return (from_ns + to_ns) // 2
 

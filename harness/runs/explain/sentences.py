@@ -14,6 +14,12 @@ SIMULATED = (
     "fault begins. So the probability is that of the same violation without any further fault. "
     "A continuation ends shortly after the time of the original violation."
 )
+IN_VM = (
+    "Each continuation repeats the run exactly up to the moment. From there on, the timing and the "
+    "random numbers of the kernel and the clients differ, and no new fault begins. So the "
+    "probability is that of the same violation without any further fault. The servers keep the "
+    "state of their own random generators."
+)
 REAL = (
     "Each run on real nodes has only the faults that began before the moment. So the probability "
     "is that of the same violation without any further fault."

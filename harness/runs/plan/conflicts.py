@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import combinations
 
 from harness.core.errors import UsageError
-from harness.core.plan import FLAGS, REFERENCE, RunSpec
+from harness.core.plan import FLAGS, REFERENCE, VM, RunSpec
 from harness.runs.plan.plugins import is_known_system
 from harness.runtime.unmanaged import Unmanaged
 
@@ -92,5 +92,7 @@ def check_options(spec: RunSpec) -> None:
     is_other = given >= {"target", "maelstrom"} and spec.target != "maelstrom"
     if is_other and (has_own_client(spec.target) or is_known_system(spec.target)):
         raise Conflict.of("target", "maelstrom", "mean different systems")
+    for name in sorted(given & {"vm_memory_mb", "vm_env"}) if spec.runtime != VM else ():
+        raise Conflict(f"{FLAGS[name]} needs --runtime vm. Pass it, or remove {FLAGS[name]}.", name)
     if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")

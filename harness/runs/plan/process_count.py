@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.core.errors import UsageError
-from harness.core.plan import RunSpec
+from harness.core.plan import VM, RunSpec
 from harness.core.processors import cores
 from harness.core.protocols import Workload
 from harness.runs.plan.plugins import CLIENT_CLASSES
@@ -31,7 +31,7 @@ def process_count(spec: RunSpec, system: System, workload: Workload) -> int:
         return min(spec.client_processes, spec.concurrency)
     has_server = bool(system.urls) and all(it.dialect.port for it in system.urls)
     has_own_code = spec.plugins or system.application
-    if not has_server or has_own_code or 0 < spec.rate <= RATE_OF_ONE:
+    if not has_server or has_own_code or spec.runtime == VM or 0 < spec.rate <= RATE_OF_ONE:
         return 1
     # The other half of the cores is for the database, the engine and the live check.
     return max(1, min(cores() // 2, spec.concurrency // 2, MOST))

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.plan import RunSpec
+from harness.core.plan import VM, RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.series.job import SuiteJob
 from harness.runs.series.worker_pool import AHEAD
@@ -109,8 +109,9 @@ def _ended(
             # At least one, because a worker may join soon.
             room = max(1, AHEAD * able[alone]) - sum(it is alone for _, it in under_way.values())
             for _ in range(room):
-                if some := tuple(islice(wanted, 1 if alone else TOGETHER)):
-                    send(some, alone)
+                for first in islice(wanted, 1):
+                    more = 0 if alone or first.runtime == VM else TOGETHER - 1
+                    send((first, *islice(wanted, more)), alone)
         if not under_way:
             return
         done, waiting = wait(under_way, PATIENCE_S, FIRST_COMPLETED)

@@ -124,6 +124,15 @@ class GuidedJob(Job):
         return replace(tried, coverage=coverage(record))
 
 
+@dataclass(frozen=True, slots=True)
+class KeptJob(Job):
+    """Makes a run that takes too long to make it again for its folder."""
+
+    def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
+        """Adds the run's folder, and the states for a guided search."""
+        return replace(tried, coverage=coverage(record), packed=pack(record.folder))
+
+
 SHRUNK_EACH = 3
 """How many failures of the same kind are shrunk."""
 

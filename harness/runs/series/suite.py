@@ -13,7 +13,7 @@ from typing import Protocol
 
 from harness import reports
 from harness.core.errors import EnvironmentFailure, HarnessError
-from harness.core.plan import RunSpec
+from harness.core.plan import VM, RunSpec
 from harness.core.remote import OnOtherMachines
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode
@@ -188,12 +188,13 @@ class SuiteRun:
             yield from _in_time(here, end)
 
     def _simulated(self, spec: RunSpec) -> bool:
+        """Whether the run has its own time, so that other runs cannot disturb it."""
         try:
-            return not spec.is_remote and prepare(spec).simulated
+            return not spec.is_remote and (prepare(spec).simulated or spec.runtime == VM)
         except EnvironmentFailure:  # another machine may have what it needs
             if not self.scheduler:
                 raise
-            return False
+            return spec.runtime == VM
 
     def _missing(self, queue: Queue) -> Iterator[RunSpec]:
         """Yields the runs that are still missing: one seed of each combination, then the next seed.

@@ -31,7 +31,7 @@ def campaign(
     """Makes a run of each spec, and yields the summaries in the order of ``specs``.
 
     If the caller closes the generator, running jobs are killed. This is safe because jobs in other
-    processes are simulations, which touch nothing outside their process.
+    processes are simulations or emulated machines, which end with their process.
 
     Args:
         specs: None means that the next spec depends on a summary that was not yielded yet.

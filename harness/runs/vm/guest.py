@@ -58,7 +58,7 @@ from harness.store.transcripts import STATEMENTS
 FOLDER = Path(init.FOLDER)
 TICKS_PER_REPORT = 10
 _GROWING = (layout.META, layout.HISTORY, layout.FAULTS, layout.SAMPLES, STATEMENTS)
-_AT_THE_END = ("files.txt", node_command.OUTPUT, node_command.STATUS)
+_AT_THE_END = ("files.txt", *node_command.FILES)
 
 
 class Guest:

@@ -68,7 +68,8 @@ class _Host:
 
     def __init__(self, run: PreparedRun, folder: Path, observer: Subscriber) -> None:
         self._folder, self._observer = folder, observer
-        self._live, self._new = None, ()
+        self._live = None
+        self._new: tuple[Order, ...] = ()
         if isinstance(run, Repetition):
             self._recipe, self._new = run.recipe, run.orders
         else:
@@ -91,7 +92,7 @@ class _Host:
         keys, self._stop = self._keys(), stop
         with snapshots.locked([*keys.values()][-1]):
             snapshot, missing = self._restore(keys)
-            answers = {init.FILES: self._files, init.HARNESS: self._answer}
+            answers = {init.FILES: self._files.answer, init.HARNESS: self._answer}
             self._machine = machine = Machine(stack, self._recipe.boot, answers)
             stack.callback(self._keep_console)
             machine.start(snapshot and stack.enter_context(snapshot))

@@ -16,9 +16,9 @@ from harness.core.plan import Plan
 from harness.core.units import MILLISECOND
 from harness.engine import Recording
 
-TICK_NS = 10 * MILLISECOND
+TICK_NS = 20 * MILLISECOND
 """How often the guest asks for orders during a run."""
-LEAD_TICKS = 20
+LEAD_TICKS = 12
 """A pause takes effect a little late, so it is requested this many reports before an input."""
 SET_UP, SECRETS, PLAN = "set-up", "secrets", "plan"
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from harness.agent.disk.set_up import status_of
 from harness.core.cluster import Cluster
+from harness.store.layout import LOG
 
-OUTPUT, STATUS = "exec.txt", "exec-status.txt"
+OUTPUT, STATUS, LOGGED = FILES = "exec.txt", "exec-status.txt", "exec-log.txt"
 LIMIT_S = 5
 """How long a command may take, in the guest's time."""
 
@@ -22,10 +23,10 @@ def run_on(cluster: Cluster, node: str, pid: int | None, command: str) -> None:
         status_of(int(it.name)).get("NSpid", "").split() for it in Path("/proc").glob("[0-9]*")
     )
     outer = {int(it[1]): it[0] for it in numbers if len(it) > 1}
-    enter = ["nsenter", "--target", outer.get(pid or 1, outer[1]), "--all"]
-    shell = ["env", "--chdir", str(home), "sh", "-c", command]
+    enter = ["nsenter", "--target", outer.get(pid or 1, outer[1]), "--all", "--root", "--wd"]
+    shell = ["sh", "-c", f'cd "$1" 2>/dev/null; {command}', "sh", str(home)]
     own = {"NODE": node, "ADDRESS": cluster.addresses[node], "PID": str(pid or "")}
-    with (home / OUTPUT).open("wb") as output:
+    with (home / OUTPUT).open("wb") as output, (home / LOG).open("a+b") as log:
         done = subprocess.run(
             ["timeout", "--verbose", "--kill-after", "1", str(LIMIT_S), *enter, *shell],
             check=False,
@@ -34,4 +35,5 @@ def run_on(cluster: Cluster, node: str, pid: int | None, command: str) -> None:
             stdout=output,
             stderr=output,
         )
+        (home / LOGGED).write_bytes(log.read())
     (home / STATUS).write_text(str(done.returncode))

@@ -63,7 +63,7 @@ class Recipe:
     @classmethod
     def of(cls, run: PreparedRun) -> Recipe:
         """The recipe of a new run."""
-        spec = replace(run.plan.spec, given=(), yes=False, client_processes=1)
+        spec = replace(run.plan.spec, given=(), yes=False)
         plan = replace(run.plan, spec=spec, versions={}, notes=(), shrunk_from="")
         early = replace(spec, **{it: getattr(RunSpec(), it) for it in _OF_THE_LOAD})
         if not isinstance(run.target, HasLimits):  # The seed chooses the limits of such servers.

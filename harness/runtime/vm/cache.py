@@ -37,6 +37,14 @@ def path_of(digest: str) -> Path:
     return folder("files") / digest
 
 
+def has(digest: str) -> bool:
+    """Whether the cache has this file. A damaged one is removed."""
+    path = path_of(digest)
+    if path.exists() and digest_of(path.read_bytes()) != digest:
+        path.unlink()
+    return path.exists()
+
+
 def keep(content: bytes) -> str:
     """Stores a file, and returns its digest."""
     path = path_of(digest := digest_of(content))

@@ -30,7 +30,7 @@ class FileServer:
         self.inputs, self._recorded = {**inputs}, recorded
         self._paths = {_inode(it): it for it in ("/", *(it.partition(" ")[2] for it in inputs))}
 
-    def __call__(self, request: bytes) -> bytes:
+    def answer(self, request: bytes, /) -> bytes:
         """The reply to a request. It is empty if the kernel expects none."""
         opcode, unique, inode = _REQUEST.unpack_from(request)
         if opcode in (Op.FORGET, Op.BATCH_FORGET, Op.INTERRUPT):
@@ -54,12 +54,12 @@ class FileServer:
                 return os.fsencode(self._ask(ENTRY, path).split(" ", 2)[2])
             case Op.READ | Op.READDIR:
                 offset, size = struct.unpack_from("<8xQI", body)
-                if not (digest := self._ask(CONTENT if opcode == Op.READ else LISTING, path)):
+                if not (answer := self._ask(CONTENT if opcode == Op.READ else LISTING, path)):
                     return errno.EACCES
-                with cache.path_of(digest).open("rb") as file:
-                    if opcode == Op.READ:
-                        return os.pread(file.fileno(), size, offset)
-                    return _folder_entries(path, file.read(), offset, size)
+                if opcode == Op.READDIR:
+                    return _folder_entries(path, answer, offset, size)
+                with cache.path_of(answer).open("rb") as file:
+                    return os.pread(file.fileno(), size, offset)
             case Op.STATFS:
                 return struct.pack("<40x3I28x", 4096, 255, 4096)
         # After ENOSYS for OPEN, the kernel opens files without a request, and keeps their pages.
@@ -83,11 +83,11 @@ def _inode(path: str) -> int:
     return 1 if path == "/" else int(cache.digest_of(os.fsencode(path))[:15], 16)
 
 
-def _folder_entries(folder: str, listing: bytes, offset: int, size: int) -> bytes:
+def _folder_entries(folder: str, listing: str, offset: int, size: int) -> bytes:
     found = b""
-    for number, line in enumerate([b"\4.", b"\4..", *listing.split(b"\0")][offset:-1], offset + 1):
-        kind, name = line[0], line[1:]
-        inode = _inode(posixpath.normpath(posixpath.join(folder, os.fsdecode(name))))
+    for number, line in enumerate(listing.split("/")[offset:], offset + 1):
+        kind, name = int(line[0], 16), os.fsencode(line[1:])
+        inode = _inode(posixpath.normpath(posixpath.join(folder, line[1:])))
         entry = struct.pack("<QQII", inode, number, len(name), kind) + name + bytes(-len(name) % 8)
         if len(found) + len(entry) > size:
             break

@@ -22,7 +22,7 @@ FOLDER = "/run/quorum-harness"
 """The folder of the run in the guest."""
 
 _MOV_AL, _OUT_AL, _RET = 0xB0, 0xE6, 0xC3
-_MS_MOVE = 8192
+_MS_MOVE, _SET_TIMER_SLACK = 8192, 29
 _ADD_ENTROPY, _RESEED = 0x40085203, 0x5207
 
 
@@ -138,6 +138,8 @@ def main() -> None:
     _enter_root()
     _mount("tmpfs", "/lib/modules")
     os.symlink(modules, f"/lib/modules/{os.uname().release}")
+    # Each switch between processes is slow in QEMU. With more slack, timers wake them less often.
+    _call("prctl", _SET_TIMER_SLACK, 1_000_000, 0, 0, 0)
     child = os.posix_spawn(command[0], command, {})
     while (ended := os.wait())[0] != child:
         pass

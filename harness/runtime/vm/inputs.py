@@ -19,8 +19,10 @@ from harness.runtime.vm import cache
 
 ENTRY = "entry"
 """Is answered with the mode in octal, the size, and the target of a link."""
-CONTENT, LISTING = "content", "listing"
-"""Are answered with the digest of a file in the cache."""
+LISTING = "listing"
+"""Is answered with names between slashes. Before each is its type, as one hex digit."""
+CONTENT = "content"
+"""Is answered with the digest of a file in the cache."""
 MODIFIED = 1_000_000_000
 """The time of every file, in seconds since 1970."""
 
@@ -35,7 +37,7 @@ def look(question: str) -> str:
     try:
         if kind == ENTRY:
             return _entry(path)
-        return cache.keep(_listing(path) if kind == LISTING else _content(path))
+        return _listing(path) if kind == LISTING else cache.keep(_content(path))
     except (FileNotFoundError, PermissionError, NotADirectoryError, IsADirectoryError):
         return ""
 
@@ -54,7 +56,7 @@ def path_in(question: str) -> str:
 
 def cached(inputs: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """The questions whose answers are in the cache, each with its digest."""
-    return ((it, answer) for it, answer in inputs.items() if answer and not it.startswith(ENTRY))
+    return ((it, answer) for it, answer in inputs.items() if answer and it.startswith(CONTENT))
 
 
 def _entry(path: Path) -> str:
@@ -72,14 +74,13 @@ def _entry(path: Path) -> str:
     return f"{mode:o} {found.st_size} " if stat.S_ISREG(mode) else ""
 
 
-def _listing(folder: Path) -> bytes:
-    """For each file: its type as in ``dirent``, its name, and a null byte."""
-    found = b""
+def _listing(folder: Path) -> str:
+    found = "4./4.."
     for path in [] if folder.name == _COMPILED else sorted(folder.iterdir()):
         # Otherwise a run would change the inputs of the next one.
         is_output = path.name == _COMPILED or os.path.lexists(path / "latest/plan.json")
         if not is_output and (entry := _entry(path)):
-            found += bytes([int(entry.split()[0], 8) >> 12]) + os.fsencode(path.name) + b"\0"
+            found += f"/{int(entry.split()[0], 8) >> 12:x}{path.name}"
     return found
 
 

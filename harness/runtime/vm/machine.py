@@ -10,11 +10,12 @@ import select
 import socket
 import struct
 import subprocess
+import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from tempfile import TemporaryFile
-from typing import IO
+from typing import IO, Any
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.processors import cores
@@ -78,11 +79,17 @@ class Machine:
             self._narrow(port)
             files = [port.fileno(), monitor.fileno(), *self._state]
             command = _command(self._boot, *files[:-1])
+            if snapshot:
+                # QEMU closes this copy, and needs the original for the next snapshot.
+                passed.callback(os.close, incoming := os.dup(files[-1]))
+                files.append(incoming)
+                command += ["-incoming", "defer"]
             self._process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *command],
                 stdin=subprocess.DEVNULL,
                 stdout=self._console,
                 stderr=self._console,
+                env={**os.environ, "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"},  # saves time
                 pass_fds=files,
                 process_group=0,  # Ctrl-C is for the harness.
             )
@@ -94,7 +101,9 @@ class Machine:
             while head := snapshot.read(_PIECE.size):
                 number, offset, size = _PIECE.unpack(head)
                 os.pwrite(self._state[number], snapshot.read(size), offset)
-            self._execute("xen-load-devices-state", filename=self._devices)
+            self._execute("migrate-incoming", uri=f"fd:{incoming}")
+            while self._execute("query-status")["status"] == "inmigrate":
+                time.sleep(0.01)
         self.resume()
 
     def _narrow(self, port: socket.socket) -> None:
@@ -151,7 +160,7 @@ class Machine:
         except ConnectionError:
             raise self._ended() from None
 
-    def _execute(self, name: str, **arguments: object) -> None:
+    def _execute(self, name: str, **arguments: object) -> Any:
         """Carries out a command of QEMU's protocol QMP."""
         self._send(name, **arguments)
         while True:
@@ -165,7 +174,7 @@ class Machine:
             if "error" in reply:
                 raise EnvironmentFailure(f"QEMU refused {reply['id']}: {reply['error']['desc']}")
             if reply.get("id") == name:
-                return
+                return reply["return"]
 
     def _count_silence(self, seconds: float) -> None:
         self._silent_s += seconds / max(1, os.getloadavg()[0] / cores())

@@ -1,0 +1,34 @@
+"""Continues a run of the runtime ``vm`` from a snapshot, with other random choices."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from harness.core.rng import derive
+from harness.core.run import RunRecord
+from harness.runs.execute import run_quietly
+from harness.runs.explain.continuations import Continuations, margin_ns, result_of
+from harness.runs.vm.messages import Order
+from harness.runs.vm.recipe import Repetition
+from harness.runs.vm.replay import is_same_until
+
+
+@dataclass(frozen=True, slots=True)
+class VmContinuations(Continuations):
+    """A continuation has no result if it differs from ``original`` before its moment."""
+
+    original: RunRecord
+    run: Repetition
+
+    def _work(
+        self, at_ns: int, numbers: range, out: Path, send: Callable[[bool | None], None]
+    ) -> None:
+        end = Order(self.found_ns + margin_ns(self.plan), ends_load=True)
+        for number in numbers:
+            seed = derive(self.plan.spec.seed, f"continuation/{at_ns}/{number}").getrandbits(32)
+            run = replace(self.run, orders=(Order(at_ns, seed=seed), end))
+            record = run_quietly(run, out, checkers=[self.signature.checker])
+            is_exact = is_same_until(self.original, record, at_ns)
+            send(result_of(record, self.signature) if is_exact else None)

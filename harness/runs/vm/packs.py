@@ -1,0 +1,46 @@
+"""A pack is a ZIP file with a run and all files that its guest has read."""
+
+from __future__ import annotations
+
+import zlib
+from pathlib import Path
+from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
+
+from harness.core.errors import FormatError, UsageError
+from harness.runs.vm.recipe import FILE, Recipe
+from harness.runs.vm.replay import needed_files
+from harness.runtime.vm import cache
+
+RUN, INPUTS = "run/", "inputs/"
+
+
+def pack(folder: Path, file: Path) -> None:
+    """Writes a pack. Raises UsageError if the file exists or cannot be created."""
+    members = {INPUTS + it.name: it for it in needed_files(Recipe.load(folder))}
+    members |= {f"{RUN}{it.relative_to(folder)}": it for it in folder.rglob("*") if it.is_file()}
+    try:
+        archive = ZipFile(file, "x", ZIP_DEFLATED, compresslevel=3, strict_timestamps=False)
+    except OSError as error:
+        raise UsageError(f"{file}: {error.strerror}. Pass another name to --pack.") from error
+    try:
+        with archive:
+            for name, path in members.items():
+                archive.write(path, name)
+    except BaseException:
+        file.unlink()  # It would look complete.
+        raise
+
+
+def unpack(file: Path, out: Path) -> Path:
+    """Puts the inputs into the cache and the run into ``out``. Returns the run's folder."""
+    try:
+        with ZipFile(file) as archive:
+            parent = out / "unpacked" / cache.digest_of(archive.read(RUN + FILE))[:12]
+            for name in archive.namelist():
+                if name.startswith(INPUTS):
+                    cache.keep(archive.read(name))
+                elif not (parent / name).exists():
+                    archive.extract(name, parent)
+    except (BadZipFile, KeyError, EOFError, zlib.error) as error:
+        raise FormatError(f"{file} is not a complete file of `harness replay --pack`.") from error
+    return parent / RUN

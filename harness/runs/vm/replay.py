@@ -1,0 +1,110 @@
+"""Prepares the exact repetition of a stored run, and compares the two runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import zip_longest
+from pathlib import Path
+from typing import cast
+
+from harness.core.errors import EnvironmentFailure
+from harness.core.protocols import Target
+from harness.core.run import RunRecord
+from harness.runs.plan import plugins
+from harness.runs.plan.workload import make_workload
+from harness.runs.vm.recipe import (
+    Recipe,
+    Repetition,
+    boot_of_today,
+    outputs_of,
+    qemu_version,
+    secret_digest,
+)
+from harness.runtime.vm import cache, inputs, kernel
+from harness.runtime.vm.runtime import VmRuntime, lacks_emulator
+from harness.store.layout import HISTORY
+
+NAMED = 3
+"""The most paths in a message."""
+
+
+def repetition(record: RunRecord) -> Repetition:
+    """A run with the recorded inputs. This host needs neither the server nor the client.
+
+    Raises:
+        HarnessError: an input is no longer available.
+    """
+    assert record.plan is not None
+    recipe = Recipe.load(record.folder)
+    if reason := lacks_emulator():
+        raise EnvironmentFailure(f"runtime vm: {reason}")
+    if other := [name for name, it in recipe.secrets.items() if secret_digest(name) != it]:
+        raise EnvironmentFailure(
+            f"The environment variable {other[0]} had another value in this run. Set it as it was."
+        )
+    needed_files(recipe)
+    workload = make_workload(plugins.with_plugins(record.plan.spec))  # for the checks
+    recipe = replace(recipe, qemu=qemu_version())
+    return Repetition(record.plan, VmRuntime(), cast(Target, None), workload, {}, recipe=recipe)
+
+
+def needed_files(recipe: Recipe) -> list[Path]:
+    """The files of a run in the cache. Those that it lacks are taken from this host again.
+
+    Raises:
+        EnvironmentFailure: a file has changed, and its old content is gone.
+    """
+    boot, read = recipe.boot, dict(inputs.cached(recipe.inputs))
+    lost = inputs.changed({it: digest for it, digest in read.items() if not cache.has(digest)})
+    for name, digest in (("the kernel", boot.kernel), ("the harness or its Python", boot.ram_disk)):
+        if not cache.has(digest) and kernel.modules():
+            boot_of_today(boot.memory_mb)
+        lost += [] if cache.has(digest) else [name]
+    if lost:
+        raise EnvironmentFailure(
+            f"Changed since the run, and not in the cache: {_some(lost)}. Restore this, or use "
+            "`harness replay RUN --pack FILE` on the host that made the run."
+        )
+    return [*map(cache.path_of, sorted({boot.kernel, boot.ram_disk, *read.values()}))]
+
+
+def changed_inputs(folder: Path) -> Iterator[str]:
+    """Sentences about what is different on this host today."""
+    recipe = Recipe.load(folder)
+    if paths := inputs.changed(dict(inputs.cached(recipe.inputs))):
+        paths.sort(key=lambda it: not Path(it).is_relative_to(Path.cwd()))
+        yield (
+            f"Changed since the run: {_some(paths)}. A replay uses the recorded files. To test a "
+            "change, make new runs."
+        )
+    if recipe.qemu != qemu_version():
+        yield f"The run used QEMU {recipe.qemu}, and this host has {qemu_version()}."
+
+
+def first_difference(then: Path, now: Path) -> str | None:
+    """Where the files of two runs differ. Those of a run that was cut off may be shorter."""
+    is_whole, before, after = bool(Recipe.load(then).outputs), outputs_of(then), outputs_of(now)
+    for name in sorted({*before, *after}, key=lambda it: (it != HISTORY, it)):
+        old, new = ((it / name).read_bytes() if (it / name).exists() else b"" for it in (then, now))
+        new = new if is_whole else new[: len(old)]
+        pairs = zip_longest(old.splitlines(True), new.splitlines(True), fillvalue=b"(no line)")
+        for number, pair in enumerate(pairs, 1):
+            if pair[0] != pair[1]:
+                lines = (it.decode(errors="replace").strip()[:200] for it in pair)
+                return "{}, line {}: before, {}; now, {}".format(name, number, *lines)
+    return None
+
+
+def is_same_until(then: RunRecord, now: RunRecord, at_ns: int) -> bool:
+    """Whether the operations that ended before a moment are equal, with their nanoseconds."""
+    before, after = (
+        [it for it in run.history.operations if it.end is not None and it.end < at_ns]
+        for run in (then, now)
+    )
+    return before == after
+
+
+def _some(paths: list[str]) -> str:
+    more = len(paths) - NAMED
+    return ", ".join(paths[:NAMED]) + (f" and {more:,} more" if more > 0 else "")
