@@ -52,9 +52,9 @@ nav:
       - When a run went wrong: explain.md
       - Track record: track-record.md
       - Examples of shrunk failures: stories.md
-      - Known bugs: real-bugs.md
       - Claims about consensus: claims.md
-      - Isolation of known databases: isolation.md
+      - Real systems: real-systems.md
+      - Performance: performance.md
       - History format: history-format.md
       - Trace format: trace-format.md
   - Inside:

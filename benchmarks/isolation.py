@@ -1,8 +1,9 @@
-"""Writes the results of ``examples/isolation.toml`` into ``docs/isolation.md``.
+"""Writes the results of ``examples/isolation.toml`` into ``docs/real-systems.md``.
 
     python -m benchmarks.isolation runs/isolation
 
-Each cell shows the newest run of its combination in this folder of runs.
+Each cell shows the newest run of its combination in this folder of runs. The output has the command
+of each cell.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from harness.store import load_run
 from harness.store.failures import RUNS, spec_of
 from harness.store.results import FILE
 
-SUITE, PAGE = Path("examples/isolation.toml"), Path("docs/isolation.md")
+SUITE, PAGE = Path("examples/isolation.toml"), Path("docs/real-systems.md")
 
 TITLES = {
     "postgresql/15": "PostgreSQL 15",
@@ -47,7 +48,7 @@ CONCERNS = {
 """What MongoDB is asked for (``examples/mongodb/transactions.py``)."""
 
 _KEPT = re.compile(
-    r"; (?:kept |(?=no violation))(.*?)(?: in [\d,]+ transactions|, which [a-z ]+ allows|\.|$)"
+    r"; (?:kept |(?=no violation))(.*?)(?:;| in [\d,]+ transactions|, which [a-z ]+ allows|\.|$)"
 )
 
 
@@ -126,12 +127,12 @@ def sections(specs: Sequence[RunSpec], cells: Mapping[RunSpec, Cell]) -> dict[st
 
 
 def main(out: Path) -> None:
-    """Replaces the marked parts of the page."""
-    text = PAGE.read_text()
-    for name, lines in sections([it for it, _ in combinations(SUITE)], measured(out)).items():
-        before, begin, rest = text.partition(f"<!-- {name} -->\n")
-        text = "\n".join((before + begin, *lines, "", rest[rest.index("<!-- end -->") :]))
-    PAGE.write_text(text)
+    """Replaces the table of the page, and prints the commands."""
+    lines = sections([it for it, _ in combinations(SUITE)], measured(out))
+    before, begin, rest = PAGE.read_text().partition("<!-- table -->\n")
+    after = rest[rest.index("<!-- end -->") :]
+    PAGE.write_text("\n".join((before + begin, *lines["table"], "", after)))
+    print(*lines["commands"], sep="\n")
 
 
 if __name__ == "__main__":

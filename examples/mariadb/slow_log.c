@@ -1,4 +1,4 @@
-// Delays each write to MariaDB's redo log and binary log by 50 ms (docs/real-bugs.md).
+// Delays each write to MariaDB's redo log and binary log by 50 ms (docs/real-systems.md).
 #define _GNU_SOURCE
 #include <stdio.h>
 #include <string.h>

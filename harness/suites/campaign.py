@@ -168,7 +168,7 @@ def time_to_violation(tried: Sequence[RunSummary]) -> float | None:
 class Score:
     """The runs that tested one seeded bug with the same mix of faults and the same workload.
 
-    Each score is a row of the track record (docs/track-record.md). ``bug`` is None for the control,
+    Each score is a row of the table of ``harness zoo``. ``bug`` is None for the control,
     which has no seeded bug.
     """
 

@@ -32,7 +32,7 @@ CONDA = {"PostgreSQL 18": "conda:postgresql@18", "MongoDB": "conda:mongodb@8.0"}
 def run(
     database: str, asked: str, folder: Path, *more: str, faults: bool = False
 ) -> tuple[int, dict[str, Any]]:
-    """Runs a cell of docs/isolation.md. Returns the exit code and the check of the level."""
+    """Runs a cell of docs/real-systems.md. Returns the exit code and the check of the level."""
     need("netns")
     name, path = database.partition(",")[0].removesuffix(" with a replica"), os.environ["PATH"]
     if name in CONDA:
@@ -120,7 +120,7 @@ def test_in_netns_etcd_has_no_phantoms(tmp_path: Path) -> None:
     ],
 )
 def test_in_netns_a_level_holds_during_faults(database: str, asked: str, tmp_path: Path) -> None:
-    # Without a binary log, a kill of MariaDB can undo a commit that was read (docs/real-bugs.md).
+    # Without a binary log, a kill of MariaDB can undo a commit that was read (docs/real-systems.md).
     durable = "sh examples/mariadb/mariadb.sh {address} --log-bin=bin --sync-binlog=1"
     more = ("--server", durable) if database == "MariaDB" else ()
     code, check = run(database, asked, tmp_path, *more, faults=True)

@@ -1,4 +1,4 @@
-"""Tests the program that writes the results of a suite into docs/isolation.md."""
+"""Tests the program that writes the results of a suite into docs/real-systems.md."""
 
 from __future__ import annotations
 
@@ -30,13 +30,17 @@ nemeses = ["none", "partition"]
     [("", "✓ strict serializable"), ("reads-unchecked", "**✕** snapshot isolation")],
 )
 def test_a_cell_has_the_level_that_was_kept_and_its_command(
-    bug: str, cell: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    bug: str,
+    cell: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     suite, page = tmp_path / "suite.toml", tmp_path / "page.md"
     suite.write_text(SUITE.replace(', "partition"', "") % bug)
     harness("suite", str(suite), cwd=tmp_path)
     suite.write_text(SUITE % bug)
-    page.write_text("<!-- table -->\nold\n<!-- end -->\nkept\n<!-- commands -->\n<!-- end -->\n")
+    page.write_text("<!-- table -->\nold\n<!-- end -->\nkept\n")
     monkeypatch.setattr(isolation, "SUITE", suite)
     monkeypatch.setattr(isolation, "PAGE", page)
     isolation.main(tmp_path / "runs")
@@ -45,7 +49,8 @@ def test_a_cell_has_the_level_that_was_kept_and_its_command(
     assert row.startswith(f"| 1 | reference cluster | – | {cell}")
     assert row.endswith(" | *not measured* |")
     assert "kept" in lines and "old" not in lines
-    command = next(it for it in lines if it.startswith("    harness run "))
+    printed = capsys.readouterr().out.splitlines()
+    command = next(it for it in printed if it.startswith("    harness run "))
     assert harness(*command.split()[1:], cwd=tmp_path).returncode == bool(bug)
 
 
