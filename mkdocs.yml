@@ -9,58 +9,42 @@ theme:
       scheme: default
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
-markdown_extensions: [tables, toc]
+markdown_extensions: [tables, toc, pymdownx.highlight, pymdownx.superfences]
 validation:
   links:
     # Links to source files are outside the site. tests/unit/test_docs.py checks them.
     not_found: info
 nav:
-  - Ten minutes: index.md
-  - Use:
-      - Your system: your-system.md
-      - Other machines: remote.md
-      - Clients: clients.md
-      - SQL databases: sql.md
-      - Your application: application.md
-      - Transactions: transactions.md
-      - In Python: python.md
-      - Verdicts: verdicts.md
-      - Causes: causes.md
-      - The report: report.md
-      - Suites: suites.md
-      - Continuous integration: ci.md
-      - Finding the commit: bisect.md
-      - Recorded histories: checking.md
-      - Maelstrom: maelstrom.md
-      - Compatibility: compatibility.md
-      - Coming from Jepsen: from-jepsen.md
-      - Where it runs: environments.md
-  - Look up:
+  - Start:
+      - index.md
+      - limits.md
       - What works where: features.md
-      - Options: options.md
-      - Faults: nemeses.md
-      - Acknowledgements and retries: acknowledgements.md
-      - Workloads: workloads.md
-      - Watches: watch.md
-      - Logs: logs.md
-      - Extending: extending.md
-      - New operations: new-operations.md
-      - Power loss: power-loss.md
-      - Clock skew: clock-skew.md
-      - Effects of faults: fault-effects.md
-      - Simulation: simulation.md
-      - When a run went wrong: explain.md
-      - Track record: track-record.md
-      - Examples of shrunk failures: stories.md
-      - Claims about consensus: claims.md
-      - Real systems: real-systems.md
-      - Performance: performance.md
-      - History format: history-format.md
-      - Trace format: trace-format.md
-  - Inside:
-      - The checker: checker.md
-      - The compiled core: native.md
-      - The engine: engine.md
-      - More load: load.md
-      - The agent: agent-protocol.md
-      - The reference Raft: raft-protocol.md
+      - troubleshooting.md
+  - Guides:
+      - your-system.md
+      - clients.md
+      - workloads.md
+      - sql.md
+      - application.md
+      - logs.md
+      - watch.md
+      - load.md
+      - remote.md
+      - verdicts.md
+      - transactions.md
+      - debugging.md
+      - python.md
+      - ci.md
+      - checking.md
+      - extending.md
+  - Reference:
+      - Commands and options: options.md
+      - nemeses.md
+      - history-format.md
+      - trace-format.md
+      - reference-raft.md
+      - compatibility.md
+  - Results:
+      - real-systems.md
+      - track-record.md
+      - performance.md

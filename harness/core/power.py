@@ -1,4 +1,4 @@
-"""Disks that know which files a power loss has changed (docs/power-loss.md)."""
+"""Disks that know which files a power loss has changed (docs/nemeses.md)."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 The simulated world provides time, network, disks and clocks. The server is a state machine that the
 world calls. Everything happens in one thread and depends only on these calls, so a run repeats
-exactly. See docs/simulation.md.
+exactly. See docs/reference-raft.md.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ class ExampleFault(ServerFault):
         await self.select(context, ("running",), PAUSED)
         self.pauses = 0
         self.tasks.append(asyncio.create_task(self._pause_repeatedly(context)))
-        # The harness records each kill, pause and cut as an effect (docs/fault-effects.md). Pass
+        # The harness records each kill, pause and cut as an effect (docs/extending.md). Pass
         # other effects here, such as Effect.CONFINED if all other nodes must keep serving.
         return self.resolved(f"paused repeatedly for {self.pause_ms} ms")
 

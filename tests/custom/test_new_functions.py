@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
-import textwrap
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -24,7 +22,8 @@ from harness.core.service import kind_of
 from harness.store import load_run
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.definitions import define_functions
-from tests.cli.commands import ROOT, harness, harness_process, need
+from tests.cli.commands import harness, harness_process, need
+from tests.unit.test_docs import blocks
 
 SERVER = Path(__file__).with_name("names_server.py")
 PEEK = Function("peek-at", argument=True, result=True, changes=False)
@@ -68,10 +67,9 @@ def _nothing_stays_registered() -> Iterator[None]:
 def folder(tmp_path: Path) -> Path:
     """Has the template, with the model from the docs and a simulated system."""
     assert harness("new", "workload", "names", cwd=tmp_path).returncode == 0
-    page = (ROOT / "docs" / "new-operations.md").read_text()
-    (model,) = re.findall(r"^    from harness.checker.*?(?=^\S)", page, re.MULTILINE | re.DOTALL)
+    (model,) = [it for it in blocks("extending.md") if it.startswith("from harness.checker")]
     with (tmp_path / "names.py").open("a") as file:
-        file.write(textwrap.dedent(model) + ON_RAFT)
+        file.write(model + ON_RAFT)
     return tmp_path
 
 

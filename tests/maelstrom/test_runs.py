@@ -5,7 +5,6 @@ from __future__ import annotations
 import shlex
 import shutil
 import signal
-import textwrap
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from harness.target.adapters import maelstrom
 from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
+from tests.unit.test_docs import blocks
 
 pytestmark = pytest.mark.slow
 
@@ -21,8 +21,7 @@ NODES = Path(__file__).with_name("nodes")
 BROADCAST, LIN_KV, UNIQUE_IDS = (
     str(NODES / name) for name in ("broadcast.py", "lin_kv.js", "unique_ids.sh")
 )
-DOCS = (Path(__file__).parents[2] / "docs" / "maelstrom.md").read_text()
-ECHO = textwrap.dedent(DOCS[DOCS.index("    import json") : DOCS.index("    harness run")])
+(ECHO,) = [it for it in blocks("your-system.md") if it.startswith("import json")]
 """The node program of the first example in the documentation."""
 
 

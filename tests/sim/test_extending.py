@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-import textwrap
 from pathlib import Path
 
 import pytest
 
 from tests.cli.commands import ROOT, harness_process
+from tests.unit.test_docs import BLOCK
 
 pytestmark = pytest.mark.slow
 
@@ -17,10 +17,9 @@ PAGE = (ROOT / "docs" / "extending.md").read_text()
 
 
 def blocks(title: str) -> list[str]:
-    """Returns the code blocks of a section of the page, without their indentation."""
+    """Returns the code blocks of a section of the page."""
     (section,) = re.findall(rf"^## {title}\n(.*?)(?=^## |\Z)", PAGE, re.MULTILINE | re.DOTALL)
-    found = re.findall(r"(?:^    .*\n(?:\s*\n(?=    ))?)+", section, re.MULTILINE)
-    return [textwrap.dedent(block) for block in found]
+    return [code for _, code in BLOCK.findall(section)]
 
 
 def test_a_nemesis(tmp_path: Path) -> None:

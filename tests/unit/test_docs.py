@@ -5,8 +5,8 @@ Also tests that the commands and links in them exist.
 
 from __future__ import annotations
 
+import ast
 import re
-import textwrap
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -24,14 +24,13 @@ from harness.hypothesis import SIMULATION
 from tests import option_reference
 
 ROOT = Path(__file__).parents[2]
-PAGES = {path.name: path for path in (ROOT / "README.md", *(ROOT / "docs").glob("*.md"))}
+PAGES = {path.name: path for path in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"))}
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def blocks(name: str) -> list[str]:
-    """Returns the code blocks of a page, without their indentation."""
-    found = re.findall(r"(?:^    .*\n(?:\s*\n(?=    ))?)+", PAGES[name].read_text(), re.MULTILINE)
-    return [textwrap.dedent(block) for block in found]
+    """Returns the code blocks of a page."""
+    return [code for _, code in BLOCK.findall(PAGES[name].read_text())]
 
 
 def test_the_reference_of_options_is_up_to_date() -> None:
@@ -81,14 +80,30 @@ def test_the_hypothesis_example_finds_a_violation(monkeypatch: pytest.MonkeyPatc
         test()
 
 
-def test_the_examples_of_clients_show_the_tested_commands_and_code() -> None:
-    sections = PAGES["clients.md"].read_text().partition("\n## Examples")[2].split("\n### ")[1:]
-    assert len(sections) == len(list(ROOT.glob("examples/*/client.py"))) - 1  # all except the store
-    for section in sections:
-        path = re.findall(r"\.\./(examples/\w+/client\.py)", section)[0]
-        tested = [line.strip() for line in (ROOT / path).read_text().splitlines()]
-        shown = re.findall(r"^    +(.+)", section, re.MULTILINE)
-        assert shown and not [line for line in shown if line not in tested]
+def test_each_example_of_a_client_is_listed_and_has_its_command() -> None:
+    table = PAGES["clients.md"].read_text().partition("\n## Examples")[2]
+    listed = {ROOT / it for it in re.findall(r"\.\./(examples/\w+/client\.py)", table)}
+    assert listed == {*ROOT.glob("examples/*/client.py")} - {ROOT / "examples/store/client.py"}
+    for path in listed:
+        command = ast.get_docstring(ast.parse(path.read_text())) or ""
+        assert f"--client {path.relative_to(ROOT)}" in command
+
+
+def source() -> str:
+    folders = ("harness", "nemesis", "reports", "target", "workloads")
+    return "".join(path.read_text() for it in folders for path in (ROOT / it).rglob("*.py"))
+
+
+def test_troubleshooting_quotes_messages_that_exist() -> None:
+    cells = re.findall(r"^\| `(.+?)` \|", PAGES["troubleshooting.md"].read_text(), re.MULTILINE)
+    quoted = [words.strip() for cell in cells for words in re.split("…|`, `", cell)]
+    code = source()
+    assert quoted and [it for it in quoted if it not in code] == []
+
+
+def test_the_code_names_only_pages_that_exist() -> None:
+    named = {*re.findall(r"\bdocs/([\w-]+\.md)", source())}
+    assert named and named <= {*PAGES}
 
 
 @pytest.mark.parametrize("name", PAGES)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-import textwrap
 from pathlib import Path
 
 import pytest
@@ -13,7 +12,7 @@ from harness.cli import main
 
 PAGE = (Path(__file__).parents[2] / "docs" / "history-format.md").read_text()
 EXAMPLES = re.findall(
-    r"^`harness check ([^`]+)` reports (VALID|INVALID)\b.*:\n\n((?:    .*\n)+)",
+    r"^`harness check ([^`]+)` reports (PASSED|BROKEN)\b.*:\n\n```\w+\n([^`]+)```",
     PAGE,
     re.MULTILINE,
 )
@@ -23,7 +22,7 @@ Each is a tuple: (arguments of ``harness check``, verdict, content of the file).
 is the name of the file.
 """
 
-CODES = {"VALID": 0, "INVALID": 1, "refused": 2, "UNKNOWN": 3}
+CODES = {"PASSED": 0, "BROKEN": 1}
 
 
 def test_every_example_is_found() -> None:
@@ -41,8 +40,8 @@ def test_an_example_gets_its_verdict(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     file, *options = shlex.split(arguments)
-    Path(file).write_text(textwrap.dedent(content))
+    Path(file).write_text(content)
     code = main(["check", file, *options])
     output = capsys.readouterr()
     assert code == CODES[verdict], output.out + output.err
-    assert len(output.err.splitlines()) == (verdict == "refused")
+    assert verdict in output.out and not output.err

@@ -1,1 +1,1 @@
-"""Skews the clocks that the processes of any server read. docs/clock-skew.md explains how."""
+"""Skews the clocks that the processes of any server read. docs/nemeses.md explains how."""

@@ -1,6 +1,6 @@
 """The files and folders of a real node's disk, and what a power loss leaves of them.
 
-The model is a file system with a journal, such as ext4 or XFS (docs/power-loss.md):
+The model is a file system with a journal, such as ext4 or XFS (docs/nemeses.md):
 
 - Changes of names and sizes reach the disk in the order in which they were made.
 - A sync saves all such changes from before its start, but only the data of its own file.

@@ -1,1 +1,1 @@
-"""Finds the likely cause of a violation (docs/causes.md). ``likely`` lists all rules in order."""
+"""Finds the likely cause of a violation (docs/debugging.md). ``likely`` lists the rules."""

@@ -26,7 +26,7 @@ class Rule(Enum):
 
     @property
     def id(self) -> str:
-        """The name of the rule in reports and in docs/causes.md."""
+        """The name of the rule in reports and in docs/trace-format.md."""
         return self.name.lower().replace("_", "-")
 
     # elections.py

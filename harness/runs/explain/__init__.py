@@ -1,1 +1,1 @@
-"""Finds the moment at which the violation of a run became inevitable (docs/explain.md)."""
+"""Finds the moment at which the violation of a run became inevitable (docs/debugging.md)."""

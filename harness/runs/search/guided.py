@@ -1,4 +1,4 @@
-"""Guided search: keeps the runs that reach rare states, and varies them (docs/simulation.md).
+"""Guided search: keeps the runs that reach rare states, and varies them (docs/reference-raft.md).
 
 For each state, the search keeps the run that reached it most often for its work. To make a new run,
 it chooses a rare state. Then it either repeats the kept run up to this state and continues with

@@ -1,4 +1,4 @@
-"""A deterministic simulation of the nodes, in virtual time (docs/simulation.md).
+"""A deterministic simulation of the nodes, in virtual time (docs/reference-raft.md).
 
 The target's server runs in this process on a simulated network, disk and clock. Engine, clients,
 faults and checks are the same as for real nodes. The same seed gives the same run.
