@@ -18,6 +18,7 @@ from harness.runtime.netns import NetnsRuntime
 from harness.runtime.sim import SimRuntime
 from harness.runtime.ssh import SshRuntime
 from harness.runtime.unmanaged import Unmanaged
+from harness.runtime.vm.runtime import VmRuntime
 
 TOOLS = dict.fromkeys(("nft", "iptables", "nfqueue", "disks", "limits", "prlimit", "clocks"))
 """The answer of an agent whose tools all work."""
@@ -56,6 +57,7 @@ WAYS = {
     "simulated Raft": ("--runtime sim", SimRuntime),
     "real Raft": ("--target raft", NetnsRuntime),
     "command": ("--server COMMAND --upgrade COMMAND --client FILE.py", NetnsRuntime),
+    "vm": ("--runtime vm --server COMMAND --upgrade COMMAND --client FILE.py", VmRuntime),
     "Compose": ("--compose FILE --upgrade IMAGE --client FILE.py", docker),
     "containers": ("--containers a,b,c --client FILE.py", docker),
     "SSH": ("--hosts a,b,c --unit NAME --client FILE.py", SshRuntime),
@@ -89,7 +91,10 @@ def table(title: str, rows: Mapping[str, tuple[bool, ...]]) -> Iterator[str]:
 
 
 def page() -> str:
-    with patch("harness.runtime.netns._abilities", return_value=(None, TOOLS)):
+    with (
+        patch("harness.runtime.netns._abilities", return_value=(None, TOOLS)),
+        patch("harness.runtime.vm.runtime.shutil"),
+    ):
         found = [*systems()]
         names = sorted({name for it in found for name in it.faults()})
         faults = {name: tuple(not it.refusal(name) for it in found) for name in names}
