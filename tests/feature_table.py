@@ -115,7 +115,8 @@ def page() -> str:
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "
         "[workloads](workloads.md) have their own checks of the history, which work wherever the "
-        "client has their operations. A run with `--sql` has the checks of the last column.\n",
+        "client has their operations. A run with `--sql` has the checks of the last column. "
+        "A command also gets checks of Raft if it writes [traces](trace-format.md).\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]
     return "\n".join(lines)

@@ -25,7 +25,7 @@ make() { command make "$@" "ARGS=$([ "$1" != test ] || echo tests/unit/test_comp
 
 @pytest.mark.netns
 @pytest.mark.timeout(1800)
-def test_the_commands_of_the_readme_work_in_a_fresh_clone(tmp_path: Path) -> None:
+def test_with_netns_the_commands_of_the_readme_work_in_a_fresh_clone(tmp_path: Path) -> None:
     need("netns")
     subprocess.run(["git", "clone", "--quiet", ROOT, tmp_path], check=True)
     found = BLOCK.findall((tmp_path / "README.md").read_text())
