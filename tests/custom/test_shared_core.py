@@ -43,7 +43,7 @@ def place_of_new_program():
 @pytest.mark.parametrize("gets_idle", [True, False])
 def test_only_a_busy_thread_and_its_loop_move(monkeypatch, shares, gets_idle):
     free, shared = place(), SharedCore((*os.sched_getaffinity(0),))
-    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now)
+    clock: Any = SimpleNamespace(now=0, monotonic=lambda: clock.now)
     monkeypatch.setattr(shared_core, "time", clock)
     for module in (client_thread, connections):
         monkeypatch.setattr(module, "OF_PROCESS", shared)
