@@ -97,7 +97,7 @@ class Polls:
             replaced = {offset for offset, _ in log.rivals}
             missed |= {at: it for it, _, some in log.polls for at, _ in some if at in replaced}
         # A consumer that does not know its place begins where another one has stopped.
-        joined = [(some[0][0], it) for it, start, some in log.polls if start is None and some]
+        joined = [(it[2][0][0], it[0]) for it in log.polls if it[1] is None and it[2]]
         top, joiner = max(joined, key=lambda it: it[0], default=(0, None))
         wait = min(self._waits, key=lambda it: it.offset, default=None)
         gone = filterfalse(log.kept.__contains__, log.places)
