@@ -48,6 +48,7 @@ from harness.runs.vm.messages import (
     SetUp,
 )
 from harness.runs.vm.mirror import Mirror
+from harness.runtime.exported.runtime import ExportedRuntime
 from harness.runtime.netns import NetnsRuntime
 from harness.runtime.vm import init
 from harness.store import layout
@@ -95,9 +96,12 @@ class Guest:
         os.environ.update({**set_up.environment, **json.loads(self._ask(Report(wants=SECRETS)))})
         os.chdir(set_up.folder)
         self._plan = plan = set_up.plan
-        self._mirror = Mirror(FOLDER, [*_GROWING, *self._of_nodes(*KEEP)])
+        project = set_up.project
+        self._services = project.services if project else {}
+        others = [f"services/{it}.log" for it in self._services if it not in plan.nodes]
+        self._mirror = Mirror(FOLDER, [*_GROWING, *self._of_nodes(*KEEP), *others])
         self._system = System(replace(plan.spec, runtime="auto"))
-        self._system.picked = as_asked(NetnsRuntime())
+        self._system.picked = as_asked(ExportedRuntime(project) if project else NetnsRuntime())
         run = prepare_on(self._system, plan.spec, plan)
         self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
         self._folder.save_plan(plan, getattr(run.workload, "defines", ()))
@@ -160,7 +164,7 @@ class Guest:
         cluster = load.injector.cluster
         states = await asyncio.gather(*map(cluster.processes.state, order.nodes))
         for node, state in zip(order.nodes, states, strict=True):
-            node_command.run_on(cluster, node, state.pid, order.command)
+            node_command.run_on(cluster, node, state.pid, order.command, self._services.get(node))
         self._finish()
 
     def _finish(self) -> None:

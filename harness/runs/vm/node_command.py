@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 from harness.agent.disk.set_up import status_of
+from harness.agent.servers.containers import Service, inside
 from harness.core.cluster import Cluster
 from harness.store.layout import LOG
 
@@ -15,8 +16,14 @@ LIMIT_S = 5
 """How long a command may take, in the guest's time."""
 
 
-def run_on(cluster: Cluster, node: str, pid: int | None, command: str) -> None:
-    """Runs a shell command in the namespaces of the server ``pid``, or else in the agent's."""
+def run_on(
+    cluster: Cluster, node: str, pid: int | None, command: str, service: Service | None
+) -> None:
+    """Runs a shell command in the namespaces of the server ``pid``, or else in the agent's.
+
+    In the container of a ``service``, it runs as root. If the image has no shell, the command gets
+    the host's programs and the node's network, and starts in the container's root folder.
+    """
     home = cluster.home(node)
     # Each process has its number here, and then its number among the processes of the cluster.
     numbers = (
@@ -26,6 +33,16 @@ def run_on(cluster: Cluster, node: str, pid: int | None, command: str) -> None:
     enter = ["nsenter", "--target", outer.get(pid or 1, outer[1]), "--all", "--root", "--wd"]
     shell = ["sh", "-c", f'cd "$1" 2>/dev/null; {command}', "sh", str(home)]
     own = {"NODE": node, "ADDRESS": cluster.addresses[node], "PID": str(pid or "")}
+    if service and pid and pid in outer:
+        server = Path("/proc", outer[pid])
+        if inside(server / "root", "/bin/sh").exists():
+            # Variables such as LD_PRELOAD must not reach the host's programs.
+            script = f'for it; do command export "$it"; done 2>/dev/null; {command}'
+            shell = ["/bin/sh", "-c", script, "sh", *map("=".join, service.environment.items())]
+            own["PID"] = "2" if service.init else "1"
+        else:
+            enter = ["nsenter", "--target", outer[pid], "--net"]
+            shell[-1], own["PID"] = str(server / "root"), outer[pid]
     with (home / OUTPUT).open("wb") as output, (home / LOG).open("a+b") as log:
         done = subprocess.run(
             ["timeout", "--verbose", "--kill-after", "1", str(LIMIT_S), *enter, *shell],

@@ -15,7 +15,7 @@ from pathlib import Path
 from harness.core.errors import FormatError, UsageError
 from harness.core.plan import RunSpec
 from harness.core.programs import kept
-from harness.core.protocols import HasLimits
+from harness.core.protocols import ExternalContainers, HasLimits
 from harness.core.stored_formats import STORED
 from harness.engine import PreparedRun
 from harness.runs.homes import KEEP
@@ -24,6 +24,7 @@ from harness.runtime.programs import run as run_program
 from harness.runtime.vm import cache, kernel
 from harness.runtime.vm.machine import QEMU, Boot
 from harness.runtime.vm.ram_disk import ram_disk
+from harness.runtime.vm.runtime import VmRuntime
 from harness.store.codec import decode, encode, to_json
 from harness.store.layout import NODES
 from harness.store.run import replace_file
@@ -70,6 +71,10 @@ class Recipe:
             early = replace(early, seed=0)
         without_load = replace(plan, spec=early, schedule=(), script=None, adapts=False)
         set_up = SetUp(str(Path.cwd()), _environment(_FOR_PROGRAMS), without_load)
+        if isinstance(run.target, ExternalContainers) and isinstance(run.runtime, VmRuntime):
+            project = run.runtime.project(run.target.containers, plan.nodes)
+            # The run must be the same if the user names these nodes.
+            set_up = replace(set_up, project=replace(project, why_nodes=""))
         own = _environment(_FOR_PYTHON) | {"PATH": kernel.SYSTEM_PATH, "LANG": "C.UTF-8"}
         python = sys.executable, "-uPm", "harness.runs.vm.guest"
         secrets = {*spec.vm_env, *re.findall(r"\$\{(\w+)\}", spec.sql + spec.sql_replica)}
@@ -131,7 +136,7 @@ def secret_digest(name: str) -> str:
 def outputs_of(folder: Path) -> dict[str, str]:
     """The digest of each file that must repeat."""
     of_nodes = (it for name in (*KEEP, "files.txt") for it in folder.glob(f"{NODES}/*/{name}"))
-    found = sorted((*folder.glob("*.jsonl"), *of_nodes))
+    found = sorted((*folder.glob("*.jsonl"), *of_nodes, *folder.glob("services/*.log")))
     return {str(it.relative_to(folder)): cache.digest_of(it.read_bytes()) for it in found}
 
 

@@ -66,7 +66,7 @@ def unpack(archive: tarfile.TarFile, root: Path) -> list[Owner]:
         (folders if entry.isdir() else others).add(path)
         mode = wanted = entry.mode & 0o7777
         if not path.is_symlink():
-            path.chmod(mode := wanted & 0o777 | (0o700 if entry.isdir() else 0o400))
+            path.chmod(mode := wanted & 0o777 | (0o755 if entry.isdir() else 0o400))
         if entry.uid or entry.gid or mode != wanted:
             owners.append((str(path.relative_to(root)), entry.uid, entry.gid, wanted))
         times[path] = entry.mtime

@@ -12,7 +12,9 @@ from typing import NoReturn
 from harness.core.cluster import Provision
 from harness.core.errors import UsageError
 from harness.core.plan import VM
+from harness.core.protocols import Containers
 from harness.runtime.controls import why_unavailable
+from harness.runtime.exported.project import Project
 from harness.runtime.vm import cache, init, kernel
 from harness.runtime.vm.machine import QEMU
 
@@ -29,6 +31,10 @@ class VmRuntime:
     """Implements :class:`~harness.core.cluster.Runtime`, but the engine runs in the guest too."""
 
     name = VM
+
+    def __init__(self) -> None:
+        self.why_nodes = ""
+        self._projects: dict[tuple[Containers, tuple[str, ...]], Project] = {}
 
     def missing(self) -> str | None:
         """Everything that this host lacks. None if it lacks nothing."""
@@ -51,6 +57,25 @@ class VmRuntime:
                 abilities[tool] = f"{tool} is not installed"
         abilities["nfqueue"] = abilities["nft"] and abilities["iptables"]
         return why_unavailable(capability, abilities)
+
+    def project(self, containers: Containers, wanted: tuple[str, ...]) -> Project:
+        """Exports a Compose file, once."""
+        from harness.runtime.exported.export import export  # Other runs need no code for Docker.
+
+        if (containers, wanted) not in self._projects:
+            made = export(containers, wanted, cache.folder("images"))
+            self._projects[containers, wanted] = self._projects[containers, made.nodes] = made
+        return self._projects[containers, wanted]
+
+    def nodes_of(self, containers: Containers, wanted: tuple[str, ...]) -> tuple[str, ...]:
+        """The same nodes as with Docker."""
+        project = self.project(containers, wanted)
+        self.why_nodes = project.why_nodes
+        return project.nodes
+
+    def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:
+        """Why disk faults are not possible. None if they are."""
+        return self.project(containers, wanted).lacks_data
 
     def provision(self, request: Provision) -> NoReturn:  # noqa: ARG002
         """Raises UsageError."""
