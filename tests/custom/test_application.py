@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shutil
 import sys
-import textwrap
 import threading
 from collections import Counter
 from collections.abc import Iterator
@@ -240,7 +239,7 @@ def test_a_rare_mistake_is_told_from_a_damaged_system(tmp_path, is_damaged) -> N
 
 def test_the_example_of_the_docs_passes_on_sqlite(tmp_path) -> None:
     assert len(HOTEL.read_text().splitlines()) <= 25
-    assert textwrap.indent(HOTEL.read_text(), "    ") in (ROOT / "docs/application.md").read_text()
+    assert HOTEL.read_text() in (ROOT / "docs/application.md").read_text()
     done = harness("run", "--workload", str(HOTEL), "--sql", "sqlite:///t.db", *SHORT, cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
 
