@@ -19,6 +19,7 @@ from harness.runtime.exported.export import export
 from harness.runtime.exported.project import Project
 from harness.runtime.exported.runtime import ExportedRuntime
 from harness.store import codec
+from tests.cli.commands import ROOT, harness_process, need
 from tests.custom.test_docker_compose import docker, left_over, state_of, write
 from tests.custom.test_docker_compose_disks import FILL
 
@@ -160,3 +161,43 @@ def test_a_failed_set_up_is_named(image, cache, tmp_path):
     with pytest.raises(NodeFailure, match=r"init .* 127.*nowhere"):
         on_cluster(project, tmp_path, None)
     assert len((tmp_path / "services/init.log").read_text().splitlines()) == 3
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(2400)
+def test_a_violation_in_the_machine_repeats_without_the_compose_file(image, tmp_path):
+    need("vm")
+    store = ROOT / "examples/store"
+
+    def harness(*words):
+        done = harness_process(*words, "--json", cwd=tmp_path, timeout_s=1200)
+        assert done.returncode in (0, 1), done.stdout + done.stderr
+        return json.loads(done.stdout.splitlines()[-1])
+
+    services: dict[str, Any] = {
+        name: {
+            "image": image,
+            "command": f"python3 /app/store.py --nodes a:8000,b:8000 --me {name}:8000",
+            "environment": {"SHOP": "open"},
+            "user": "nobody",
+            "healthcheck": {"test": ["CMD", "ls", "/app/store.py"]},
+            "volumes": [f"{store}:/app:ro"],
+            "depends_on": AFTER_INIT,
+        }
+        for name in "ab"
+    }
+    without_shell = "import os, sys; os.remove('/bin/sh'); os.execvp(sys.argv[1], sys.argv[1:])"
+    services["b"] |= {"user": "root", "entrypoint": ["python3", "-c", without_shell]}
+    services["init"] = {"image": image, "command": "sh -c 'echo prepared'"}
+    first = harness(
+        *("run", "--runtime", "vm", "--compose", write(tmp_path, services), "--nodes", "a,b"),
+        *("--client", str(store / "client.py"), "--nemesis", "partition:leader", "--seed", "1"),
+        *("--rate", "30", "--time-limit", "8"),
+    )
+    assert first["exit_code"] == 1
+    assert (tmp_path / "runs/latest/services/init.log").read_text() == "prepared\n"
+    (tmp_path / "docker-compose.yml").unlink()
+    assert harness("replay", "runs/latest")["same"]
+    command = "echo $SHOP; cat etc/hostname /proc/$PID/comm"
+    nodes = harness("replay", "runs/latest", "--until", "0.2s", "--exec", command)["nodes"]
+    assert [it["output"] for it in nodes.values()] == ["open\na\npython3\n", "\nb\npython3\n"]

@@ -91,7 +91,7 @@ def inside(root: Path, path: str) -> Path:
         part = parts.pop(0)
         if part == "..":
             found = root if found == root else found.parent
-        elif not (found / part).is_symlink():
+        elif part in ("", ".") or not (found / part).is_symlink():
             found /= part
         elif (links := links + 1) > _MAX_LINKS:
             raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)

@@ -40,7 +40,8 @@ def test_what_a_user_cannot_reproduce_is_listed(tmp_path):
     assert owners == [("bin", 0, 0, 0o555), ("bin/su", 0, 0, 0o4755), ("db", 70, 71, 0o700)]
     assert (root / "bin/su").stat().st_mode == 0o100755
     assert (root / "bin").stat().st_mtime == 7
-    assert inside(root, "/db/link/plain").samefile(root / "same")
+    (tmp_path / "link").symlink_to(root)
+    assert inside(tmp_path / "link", "/db/link/plain").samefile(root / "same")
     assert not (root / "null").exists()
 
 
