@@ -33,6 +33,7 @@ nav:
       - verdicts.md
       - transactions.md
       - debugging.md
+      - vm.md
       - python.md
       - ci.md
       - checking.md
