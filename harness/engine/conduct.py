@@ -302,7 +302,7 @@ async def conduct(
                     await observer
             recording.duration_ns = journal.now()
             journal.phase("tear-down")
-            await stop_servers(cluster, target)
+            await stop_servers(cluster, target, style.stop_s)
     return recording
 
 
@@ -488,13 +488,13 @@ async def _sample(cluster: Cluster, target: Target, injector: Injector) -> None:
         await asyncio.sleep(SAMPLE_PERIOD_S)
 
 
-async def stop_servers(cluster: Cluster, target: Target) -> None:
+async def stop_servers(cluster: Cluster, target: Target, limit_s: float = REAL.stop_s) -> None:
     """Stops the harness's own servers with SIGTERM, so that their logs and traces are complete."""
 
     async def stop(node: str) -> None:
         with suppress(EnvironmentFailure, OSError, TimeoutError):
             await cluster.processes.resume(node)
-            await cluster.processes.stop(node, 2.0)
+            await cluster.processes.stop(node, limit_s)
 
     async def stop_all() -> None:
         await asyncio.gather(*map(stop, cluster.nodes))

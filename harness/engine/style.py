@@ -23,6 +23,7 @@ class Style:
         reads_everywhere: whether the final reads ask every node, with one client for each.
         checks_service: whether outages are searched, and every kind of call must work again.
         paced: whether faults in rounds follow the speed of the system, instead of fixed times.
+        stop_s: how long a server may take to stop at the end, before it is killed.
     """
 
     real_time: bool = True
@@ -32,6 +33,7 @@ class Style:
     reads_everywhere: bool = True
     checks_service: bool = True
     paced: bool = True
+    stop_s: float = 2.0
 
     async def compute(self, work: Callable[..., T], *arguments: object) -> T:
         """Does work that may take seconds. In real time, agents get their heartbeats meanwhile."""

@@ -25,10 +25,12 @@ from harness.agent.network.bridge import bring_up
 from harness.core.errors import HarnessError
 from harness.core.events import RunEvent
 from harness.core.plan import Plan
+from harness.core.protocols import HasTrace
 from harness.core.tasks import task_group
 from harness.core.units import SECOND
 from harness.engine import PreparedRun, Recording, conduct
 from harness.engine.conduct import Load
+from harness.engine.style import REAL
 from harness.engine.variation import generators, vary
 from harness.runs.homes import KEEP, tidy_homes
 from harness.runs.judge.live_check import LiveResults
@@ -105,7 +107,9 @@ class Guest:
         run = prepare_on(self._system, plan.spec, plan)
         self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
         self._folder.save_plan(plan, getattr(run.workload, "defines", ()))
-        return replace(run, when_ready=self._with_load)
+        # A slow shutdown is expensive here, and only a trace must be complete.
+        style = REAL if isinstance(run.target, HasTrace) else replace(REAL, stop_s=0.1)
+        return replace(run, when_ready=self._with_load, own_style=style)
 
     def _of_nodes(self, *names: str) -> list[str]:
         return [f"{layout.NODES}/{node}/{name}" for node in self._plan.nodes for name in names]
