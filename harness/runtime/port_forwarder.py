@@ -51,6 +51,7 @@ class PortForwarder:
         """A thread that creates sockets of this host for callers in the clients' network."""
         self._updating = asyncio.Lock()
         self._connect: Connect | None = None
+        self._wake: Callable[[], object] = lambda: None
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         """The address on this host that leads to a node's port. May be called from any thread."""
@@ -59,6 +60,7 @@ class PortForwarder:
                 # A socket that is bound but does not listen reserves the port and refuses clients.
                 self._sockets[node, port] = self._on_host.submit(self._reserve, 0).result()
                 self._numbers[node, port] = self._sockets[node, port][0].getsockname()[1]
+                self._wake()
             return LOOPBACK, self._numbers[node, port]
 
     def _reserve(self, number: int) -> list[socket.socket]:
@@ -95,6 +97,10 @@ class PortForwarder:
             self._on_host.shutdown()
 
     async def _poll(self) -> None:
+        needed = asyncio.Event()  # Most runs forward no port.
+        self._wake = partial(asyncio.get_running_loop().call_soon_threadsafe, needed.set)
+        if not self._sockets:
+            await needed.wait()
         while True:
             await self.update()
             await asyncio.sleep(self.poll_s)

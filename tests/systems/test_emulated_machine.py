@@ -113,7 +113,7 @@ def test_a_guest_that_is_full_or_hangs_keeps_its_history(project, statement, nam
 @pytest.mark.soak
 def test_an_interrupted_run_keeps_its_history_and_leaves_no_process(project):
     with start(*STORE, "--nemesis", "pause", "--time-limit", "60", cwd=project) as process:
-        next(line for line in process.stdout if ": began" in line)
+        next(line for line in process.stdout or () if ": began" in line)
         children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
         process.send_signal(signal.SIGINT)
         process.communicate()

@@ -74,8 +74,7 @@ def test_a_long_listing_is_complete_but_lacks_runs_and_special_files(tmp_path):
 def test_a_module_is_compiled_from_its_current_source(tmp_path):
     for value in (1, 2):
         (tmp_path / "a.py").write_text(f"x = {value}")
-        exec(marshal.loads(inputs.compiled(tmp_path / "a.py")[16:]), names := {})
-        assert names["x"] == value
+        assert marshal.loads(inputs.compiled(tmp_path / "a.py")[16:]).co_consts[0] == value
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.binary(max_size=9), st.booleans()), max_size=9))

@@ -101,7 +101,9 @@ class Machine:
             while head := snapshot.read(_PIECE.size):
                 number, offset, size = _PIECE.unpack(head)
                 os.pwrite(self._state[number], snapshot.read(size), offset)
-            self._execute("migrate-incoming", uri=f"fd:{incoming}")
+            reads_files = self._execute("query-version")["qemu"]["major"] >= 9
+            uri = f"file:{self._devices}" if reads_files else f"fd:{incoming}"
+            self._execute("migrate-incoming", uri=uri)
             while self._execute("query-status")["status"] == "inmigrate":
                 time.sleep(0.01)
         self.resume()
