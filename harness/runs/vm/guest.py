@@ -52,6 +52,7 @@ from harness.runs.vm.messages import (
 from harness.runs.vm.mirror import Mirror
 from harness.runtime.exported.runtime import ExportedRuntime
 from harness.runtime.netns import NetnsRuntime
+from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.vm import init
 from harness.store import layout
 from harness.store.codec import parse
@@ -195,6 +196,7 @@ class _Finder(machinery.FileFinder):
 def main() -> None:
     """Does what all runs have in common, and then conducts a run."""
     bring_up(Netlink(socket.NETLINK_ROUTE), "lo")
+    PortForwarder.poll_s = 0.1  # Otherwise its polls would cost more than a light load.
     NetnsRuntime().missing()  # This loads the kernel's modules.
     for kind in ("nemeses", "workloads", "checkers"):
         for name in plugins.found(kind):
