@@ -15,7 +15,7 @@ from math import prod
 from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.plan import Plan, RunSpec
+from harness.core.plan import VM, Plan, RunSpec
 from harness.core.verdict import ExitCode, gravest
 from harness.reports.words import counted, outcome, path_words
 from harness.runs.permission import confirm
@@ -196,7 +196,7 @@ class Bisection:
                 found < repeats and passed < passes and len(runs) < RETRIES + 3 * (found + passed)
             ):
                 # A simulated run would only repeat itself with the same seed.
-                seed = plan.spec.seed + (len(runs) if plan.runtime == "sim" else 0)
+                seed = plan.spec.seed + (len(runs) if plan.runtime in ("sim", VM) else 0)
                 seeded = replace(plan, spec=replace(plan.spec, seed=seed))
                 out = self.out / "bisect" / commit[:12]
                 runs.append(run := trial(seeded, self.kind, checkout.root / self.folder, out))

@@ -26,7 +26,7 @@ CONTENT = "content"
 MODIFIED = 1_000_000_000
 """The time of every file, in seconds since 1970."""
 
-_OF_THE_GUEST = ("/proc", "/sys", "/dev", "/run")
+OF_THE_GUEST = ("/proc", "/sys", "/dev", "/run")
 _COMPILED = "__pycache__"
 
 
@@ -64,7 +64,7 @@ def _entry(path: Path) -> str:
         return f"100644 {len(_content(path))} "
     if path.name == _COMPILED:
         return "40755 0 "
-    if str(path) in _OF_THE_GUEST or not os.path.lexists(path):
+    if str(path) in OF_THE_GUEST or not os.path.lexists(path):
         return ""
     found = path.lstat()
     if stat.S_ISDIR(mode := found.st_mode):

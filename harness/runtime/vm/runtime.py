@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import platform
 import shutil
+import sys
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import product
 from pathlib import Path
 from typing import NoReturn
 
@@ -16,6 +18,7 @@ from harness.core.protocols import Containers
 from harness.runtime.controls import why_unavailable
 from harness.runtime.exported.project import Project
 from harness.runtime.vm import cache, init, kernel
+from harness.runtime.vm.inputs import OF_THE_GUEST
 from harness.runtime.vm.machine import QEMU
 
 
@@ -42,6 +45,9 @@ class VmRuntime:
             return "the guest runs the programs of this host, which must be x86-64 Linux with glibc"
         if Path(init.FOLDER).exists():
             return "a file starts a run when it is imported. Use `if __name__ == '__main__':`"
+        for path, own in product((Path.cwd(), Path(sys.prefix), cache.root()), OF_THE_GUEST):
+            if path.is_relative_to(own):
+                return f"the guest has its own {own}, so it cannot see {path}. Use another folder"
         reasons = (
             lacks_emulator(),
             None if Path("/sbin/modprobe").exists() else kernel.NEEDS_KMOD,
