@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.errors import EnvironmentFailure
+from harness.runs.vm.messages import TICK_NS
 from harness.runtime.vm import cache, kernel, machine
 from tests.cli.commands import ROOT, harness, start
 from tests.conftest import unavailable
@@ -80,6 +81,7 @@ def test_a_violation_repeats_from_a_pack_alone_and_is_explained(project, tmp_pat
     assert recorded(tmp_path / again) == before
     found = made(tmp_path, "explain", again, "--moments", "2", "--test-count", "2")["estimates"]
     assert [(it["violations"], it["runs"]) for it in found] == [(0, 2), (2, 2)]
+    assert found[-1]["at_ns"] % TICK_NS == 0
 
 
 def with_trouble(project, statement):

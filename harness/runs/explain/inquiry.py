@@ -78,13 +78,20 @@ class Inquiry:
         if isinstance(run, Repetition):
             started = {it.id: it.asked_ns for it in record.faults if it.began_ns is not None}
             timeline = Timeline(record, anomaly, started)
-            marks = _marks(timeline, found_ns, TICK_NS)
+            # The guest can branch only at a tick. A fault may hit long after its start.
+            starts = [*started.values(), *(it.began_ns for it in record.faults if it.began_ns)]
+            ticks = {max(0, it - 1) // TICK_NS + after for it in starts for after in (0, 1)}
+            marks, end_ns = (
+                [it * TICK_NS for it in sorted(ticks)],
+                (found_ns // TICK_NS + 1) * TICK_NS,
+            )
             sample = VmContinuations(plan, signature, found_ns, until, record, run)
-            search = Search(sample, marks, found_ns + TICK_NS, moments, count or REAL_COUNT)
-            search = replace(search, fills_gaps=False, least_gap_ns=2 * TICK_NS, is_slow=True)
+            search = Search(sample, marks, end_ns, moments, count or REAL_COUNT)
+            search = replace(search, fills_gaps=False, step_ns=TICK_NS, is_slow=True)
         elif run.simulated:
             timeline = _watch(run, record, anomaly)
-            marks = _marks(timeline, found_ns, BESIDE_NS)
+            starts = [it for it in timeline.started.values() if it <= found_ns]
+            marks = sorted({max(0, it + way * BESIDE_NS) for it in starts for way in (-1, 1)})
             continuations = Continuations(plan, signature, found_ns, until)
             end_ns = found_ns and found_ns + BESIDE_NS
             search = Search(continuations, marks, end_ns, moments, count or SIMULATED_COUNT)
@@ -145,12 +152,6 @@ class Inquiry:
             events = tuple(it for it in starts if from_ns <= it.at_ns < to_ns)
             from_ns = events[0].at_ns if events else from_ns
         return replace(jump, events=events, during=tuple(it.id for it in timeline.active(from_ns)))
-
-
-def _marks(timeline: Timeline, found_ns: int, beside_ns: int) -> list[int]:
-    """The moments just before and after the start of each fault that precedes the violation."""
-    starts = [it for it in timeline.started.values() if it <= found_ns]
-    return sorted({max(0, it + way * beside_ns) for it in starts for way in (-1, 1)})
 
 
 def first_anomaly(record: RunRecord, signature: Signature) -> Anomaly:

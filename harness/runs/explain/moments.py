@@ -47,7 +47,7 @@ class Search:
         only_marks: whether other moments than the marks cannot be measured.
         fills_gaps: whether moments that no rise needs are measured too, for a finer curve.
         observer: gets the moment and the result of each run.
-        least_gap_ns: no moment is measured between two that are this close.
+        step_ns: all moments are multiples of this time.
         is_slow: whether to begin with few moments and runs, because each run takes long.
     """
 
@@ -59,7 +59,7 @@ class Search:
     only_marks: bool = False
     fills_gaps: bool = True
     observer: Callable[[int, bool | None], None] = lambda _at_ns, _result: None
-    least_gap_ns: int = field(default=MILLISECOND, kw_only=True)
+    step_ns: int = field(default=1, kw_only=True)
     is_slow: bool = field(default=False, kw_only=True)
     _results: dict[int, list[bool | None]] = field(default_factory=dict)
 
@@ -138,9 +138,9 @@ class Search:
     def _between(self, from_ns: int, to_ns: int) -> int | None:
         if marks := [it for it in self.marks if from_ns < it < to_ns]:
             return marks[len(marks) // 2]
-        if self.only_marks or to_ns - from_ns <= self.least_gap_ns:
+        if self.only_marks or to_ns - from_ns <= max(MILLISECOND, self.step_ns):
             return None
-        return (from_ns + to_ns) // 2
+        return (from_ns + to_ns) // 2 // self.step_ns * self.step_ns
 
     def _decisive(self) -> list[int]:
         estimates = self.estimates()
