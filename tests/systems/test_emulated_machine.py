@@ -22,7 +22,7 @@ STORE = (
     *("--server", f"{sys.executable} -P store.py --me {{address}}:8000 --nodes {{nodes:8000}}"),
     *("--concurrency", "2", "--rate", "8"),
 )
-SHORT = (*STORE, "--nemesis", "none", "--time-limit", "1")
+SHORT = (*STORE, "--nodes", "1", "--nemesis", "none", "--rate", "50", "--time-limit", "1.5")
 
 
 @pytest.fixture(scope="module")
@@ -64,9 +64,9 @@ def test_a_run_repeats_from_its_snapshot_although_the_server_has_changed(project
     assert again["run"] != run
     assert recorded(project / again["run"]) == recorded(project / run)
     assert str(project / "store.py") in again["why"][0]
-    command = ("--until", "300ms", "--node", "n2", "--exec", "cat /proc/$PID/cmdline; exit 3")
+    command = ("--until", "300ms", "--node", "n1", "--exec", "cat /proc/$PID/cmdline; exit 3")
     ((node, seen),) = made(project, "replay", run, *command)["nodes"].items()
-    assert (node, seen["exit_code"]) == ("n2", 3)
+    assert (node, seen["exit_code"]) == ("n1", 3)
     assert "store.py" in seen["output"]
 
 
@@ -89,7 +89,7 @@ def with_trouble(project, statement):
     with (project / "client.py").open("a") as file:
         file.write(
             "\n    n = 0\n\n    def write(self, key, value):\n"
-            f"        import os\n        Store.n += 1\n        if Store.n == 6: {statement}\n"
+            f"        import os\n        Store.n += 1\n        if Store.n == 15: {statement}\n"
             "        self._ask(f'/{key}', {'value': value})\n"
         )
 
