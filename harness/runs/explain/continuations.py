@@ -21,6 +21,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import random
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
 from functools import partial
@@ -116,9 +117,8 @@ class Continuations:
                 if (child := fork()) == 0:
                     # asyncio forgets the running loop in a new process.
                     asyncio._set_running_loop(cluster.loop)
-                    rng = derive(self.plan.spec.seed, f"continuation/{at_ns}/{number}")
-                    cluster.loop.queue.salt = salt = 1 + rng.getrandbits(BITS - 1)
-                    vary(load, found, salt, rng)
+                    name = f"continuation/{at_ns}/{number}"
+                    _vary(load, cluster, found, derive(self.plan.spec.seed, name))
                     return
                 send(RESULTS.get(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])))
                 saved.restore()
@@ -141,3 +141,9 @@ class Continuations:
             run.cancel()
         else:
             load.end()
+
+
+def _vary(load: Load, cluster: SimCluster, found: list[random.Random], rng: random.Random) -> None:
+    """Changes the random choices of the simulation and of the load."""
+    cluster.loop.queue.salt = salt = 1 + rng.getrandbits(BITS - 1)
+    vary(load, found, salt, rng)
