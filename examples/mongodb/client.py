@@ -3,10 +3,10 @@
     export PATH="$(harness get conda:mongodb@8.0)/bin:$PATH"
     harness run --nodes 3 --nemesis partition,kill,pause --client examples/mongodb/client.py \
         --server 'mongod -f examples/mongodb/mongod.yml --bind_ip {address} --dbpath {data}'
-
-With a Compose file, pass ``--compose`` instead of ``--server`` and ``--nodes``. If the file founds
-the replica set, remove ``set_up_cluster`` from the client.
 """
+
+# With a Compose file, pass --compose instead of --server and --nodes. If the file founds
+# the replica set, remove set_up_cluster from the client.
 
 from typing import Any
 

@@ -4,9 +4,9 @@
         --client examples/nats/client.py --server "nats-server --name {node} --jetstream \
         --store_dir {data} --cluster_name log --cluster nats://{address}:6222 \
         --routes {peers:nats://{address}:6222}"
-
-With Debian 12's nats-server 2.9.10, some runs find replicas that hold different messages.
 """
+
+# With Debian 12's nats-server 2.9.10, some runs find replicas that hold different messages.
 
 from uuid import uuid4
 
