@@ -172,6 +172,11 @@ def as_columns(operations: Sequence[Operation]) -> Columns | None:
     return None if rows is None else Columns(rows, operations)
 
 
+def as_objects(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Makes all objects at once, so that equal values are one object. The caller keeps them."""
+    return operations.make(operations.rows) if isinstance(operations, Columns) else operations
+
+
 def _compares(operations: Sequence[Operation], field: Field = "result") -> TypeGuard[Columns]:
     """Whether the core can compare the values in a field. It cannot compare transactions."""
     return isinstance(operations, Columns) and (

@@ -19,8 +19,20 @@ pub struct NumberMap<T> {
 impl<T: Copy> NumberMap<T> {
     /// A map for at most about `keys` keys. At first, every key has the value `default`.
     pub fn new(keys: usize, default: T) -> Self {
-        let limit = if keys > FITS_IN_CACHE { 4 * keys } else { 16 };
-        NumberMap { low: Default::default(), high: FxHashMap::default(), limit, default }
+        let mut map =
+            NumberMap { low: Default::default(), high: FxHashMap::default(), limit: 16, default };
+        map.grow(keys);
+        map
+    }
+
+    /// Raises the number of keys that the map is made for.
+    pub fn grow(&mut self, keys: usize) {
+        if keys > FITS_IN_CACHE {
+            self.limit = self.limit.max(4 * keys);
+            for (key, value) in std::mem::take(&mut self.high) {
+                *self.get_mut(key) = value;
+            }
+        }
     }
 
     #[inline]

@@ -15,7 +15,7 @@ from harness.checker.logs.facts import Facts, Flaw
 from harness.checker.logs.polls import Polls
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core import findings, logs
-from harness.core.columns import FOREVER, Columns, of_form, samples
+from harness.core.columns import FOREVER, as_objects, of_form, samples
 from harness.core.faults import FaultRecord
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import History, Operation, Outcome
@@ -36,7 +36,7 @@ class LogCheck:
         """Runs the check. Apart from sorting offsets, its time is linear in the records."""
         with gc_disabled():
             # They outlive the facts, because freeing them in this order is faster than log by log.
-            budget, operations = Budget(limits), _objects(evidence.history)
+            budget, operations = Budget(limits), as_objects(evidence.history.operations)
             try:
                 return self._judge(Facts(operations, budget), evidence, budget)
             except LimitReached as reached:
@@ -55,12 +55,6 @@ class LogCheck:
         if result.verdict is Verdict.VALID and (why := _doubt(operations, facts, doubts)):
             return result_of(self.name, (), scope, why, figures)
         return result
-
-
-def _objects(history: History) -> Sequence[Operation]:
-    """Makes the operations at once, so that equal records are one object."""
-    operations = history.operations
-    return operations.make(operations.rows) if isinstance(operations, Columns) else operations
 
 
 def flaws(
@@ -87,7 +81,7 @@ def flaws(
 
 def losses(history: History, budget: Budget) -> Iterator[Loss]:
     """The acknowledged sends that each log has lost."""
-    facts = Facts(_objects(history), budget)
+    facts = Facts(as_objects(history.operations), budget)
     for log in facts.values():
         lost = [it for it in Polls(facts, log).lost.values() if it.kind == findings.LOST_RECORD]
         senders = (log.senders[it.value] for it in lost)

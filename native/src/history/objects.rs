@@ -3,6 +3,7 @@
 use super::steps::{Action, Step};
 use super::table::{Common, Outcome, Table, NEVER};
 use super::values::{compared, Data, Value, Values, NIL};
+use crate::number_map::NumberMap;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyFloat, PyInt, PyString, PyTuple};
 use pyo3::{intern, IntoPyObjectExt};
@@ -207,29 +208,43 @@ pub fn table_of(objects: &[Bound<'_, PyAny>]) -> Option<Table> {
     Some(Table { values, forms, form, index, process, key, value, result, start, end, position })
 }
 
-/// Like `object_of`, but equal texts and lists share one object, which saves memory. So do the
-/// items of a list of lists, such as the records of a log that many polls return.
-fn shared<'py>(
+/// Like `object_of`, but equal values share one object, also within lists. This saves memory, and
+/// Python compares an object with itself without reading it.
+struct Shared<'a, 'py> {
     py: Python<'py>,
-    values: &Values,
-    value: Value,
-    made: &mut FxHashMap<Value, Bound<'py, PyAny>>,
-) -> PyResult<Bound<'py, PyAny>> {
-    let is_shared = |it: &Value| matches!(values.get(*it), Data::Text(_) | Data::List(_));
-    if !is_shared(&value) {
-        return object_of(py, values, value);
+    values: &'a Values,
+    /// The place of each value in `objects`.
+    places: NumberMap<u32>,
+    objects: Vec<Bound<'py, PyAny>>,
+}
+
+impl<'py> Shared<'_, 'py> {
+    #[inline]
+    fn object(&mut self, value: Value) -> PyResult<Bound<'py, PyAny>> {
+        self.place(value).map(|it| self.objects[it].clone())
     }
-    if let Some(known) = made.get(&value) {
-        return Ok(known.clone());
-    }
-    let object = match values.get(value) {
-        Data::List(items) if items.len() < LONG && items.first().is_some_and(is_shared) => {
-            let parts = items.iter().map(|it| shared(py, values, *it, made));
-            PyTuple::new(py, parts.collect::<PyResult<Vec<_>>>()?)?.into_any()
+
+    #[inline]
+    fn place(&mut self, value: Value) -> PyResult<usize> {
+        match self.places.get(value) {
+            ABSENT => self.make(value),
+            place => Ok(place as usize),
         }
-        _ => object_of(py, values, value)?,
-    };
-    Ok(made.entry(value).or_insert(object).clone())
+    }
+
+    fn make(&mut self, value: Value) -> PyResult<usize> {
+        let object = match self.values.get(value) {
+            Data::List(items) if items.len() < LONG => {
+                items.iter().try_for_each(|it| self.place(*it).map(drop))?;
+                let parts = items.iter().map(|it| &self.objects[self.places.get(*it) as usize]);
+                PyTuple::new(self.py, parts)?.into_any()
+            }
+            _ => object_of(self.py, self.values, value)?,
+        };
+        *self.places.get_mut(value) = self.objects.len() as u32;
+        self.objects.push(object);
+        Ok(self.objects.len() - 1)
+    }
 }
 
 /// Makes the Python objects of some rows. `types` are `Operation`, `Call`, and the three outcomes.
@@ -240,11 +255,21 @@ pub fn operations<'py>(
 ) -> PyResult<Vec<Bound<'py, PyAny>>> {
     let [operation, call, outcomes @ ..] = types;
     let py = operation.py();
-    let mut made = FxHashMap::default();
-    let mut object = |value: Value| shared(py, &table.values, value, &mut made);
+    let places = NumberMap::new(rows.len(), ABSENT);
+    let mut shared = Shared { py, values: &table.values, places, objects: Vec::new() };
+    let mut object = |value: Value| shared.object(value);
     let mut names: FxHashMap<u32, Bound<'py, PyString>> = FxHashMap::default();
     let known = |number: &i64| (*number != NEVER).then_some(*number);
-    let one = |row: &u32| {
+    // Python puts objects of one size side by side. Made column by column, those that a loop of a
+    // checker reads are close to each other.
+    for column in [&table.result, &table.value] {
+        rows.iter().try_for_each(|row| object(column[*row as usize]).map(drop))?;
+    }
+    let times = |column: &[i64]| -> PyResult<Vec<_>> {
+        rows.iter().map(|row| known(&column[*row as usize]).into_bound_py_any(py)).collect()
+    };
+    let times = times(&table.start)?.into_iter().zip(times(&table.end)?);
+    let one = |(row, (start, end)): (&u32, _)| {
         let (common, at) = (table.common(*row), *row as usize);
         let f = names.entry(table.form[at]).or_insert_with(|| PyString::intern(py, &common.f));
         operation.call1((
@@ -252,13 +277,13 @@ pub fn operations<'py>(
             object(table.process[at])?,
             call.call1((&*f, object(table.key[at])?, object(table.value[at])?))?,
             &outcomes[common.outcome as usize],
-            table.start[at],
-            known(&table.end[at]),
+            start,
+            end,
             object(table.result[at])?,
             object(common.error)?,
             object(common.node)?,
             table.position.get(at).and_then(known),
         ))
     };
-    rows.iter().map(one).collect()
+    rows.iter().zip(times).map(one).collect()
 }

@@ -2,6 +2,7 @@
 //!
 //! Transactions are the exception: each one has its own number, because few of them are equal.
 
+use super::list_index::ListIndex;
 use super::steps::{Lists, Step};
 use hashbrown::HashTable;
 use pyo3::{Py, PyAny};
@@ -83,6 +84,12 @@ struct Entry {
     length: u32,
 }
 
+/// Where a new value belongs: under its highest item, or under its hash.
+enum Free {
+    InIndex(Value),
+    InTable(u32),
+}
+
 /// A set of values. Neighbouring numbers share a word, so a million of them fit in the cache.
 #[derive(Default)]
 pub struct ValueSet(FxHashMap<u32, u64>);
@@ -107,7 +114,8 @@ pub struct Values {
     entries: Vec<Entry>,
     bytes: Vec<u8>,
     items: Vec<Value>,
-    /// Each value with its hash, so that the table can grow without reading the values.
+    list_index: ListIndex,
+    /// Each other value with its hash, so that the table can grow without reading the values.
     known: HashTable<(Value, u32)>,
     list_forms: Vec<ListForm>,
     known_forms: FxHashMap<ListForm, Form>,
@@ -137,22 +145,42 @@ impl Values {
     }
 
     fn with_entry(&mut self, data: Data) -> Option<Value> {
-        let hash = hash(data);
-        self.lookup(data, hash).or_else(|| self.insert(data, hash))
+        let free = match self.lookup(data) {
+            Ok(value) => return Some(value),
+            Err(free) => free,
+        };
+        let value = self.insert(data)?;
+        match free {
+            Free::InIndex(item) => self.list_index.add(item, value),
+            Free::InTable(hash) => {
+                self.known.insert_unique(widened(hash), (value, hash), |it| widened(it.1));
+            }
+        }
+        Some(value)
     }
 
     /// The number of a value, if it has one.
     pub fn find(&self, data: Data) -> Option<Value> {
-        without_entry(data).or_else(|| self.lookup(data, hash(data)))
+        without_entry(data).or_else(|| self.lookup(data).ok())
     }
 
     #[inline]
-    fn lookup(&self, data: Data, hash: u32) -> Option<Value> {
+    fn lookup(&self, data: Data) -> Result<Value, Free> {
+        if let Data::List(items) = data {
+            let highest = items.iter().copied().max().unwrap_or(NIL);
+            for candidate in self.list_index.places(highest) {
+                let value = candidate.ok_or(Free::InIndex(highest))?;
+                if matches!(self.get(value), Data::List(other) if other.iter().eq(items)) {
+                    return Ok(value);
+                }
+            }
+        }
+        let hash = hash(data);
         let same = |it: &(Value, u32)| it.1 == hash && self.get(it.0) == data;
-        self.known.find(widened(hash), same).map(|it| it.0)
+        self.known.find(widened(hash), same).map(|it| it.0).ok_or(Free::InTable(hash))
     }
 
-    fn insert(&mut self, data: Data, hash: u32) -> Option<Value> {
+    fn insert(&mut self, data: Data) -> Option<Value> {
         let mut store = |kind: Type, bytes: &[u8]| {
             self.bytes.extend_from_slice(bytes);
             (kind as Form, self.bytes.len(), bytes.len())
@@ -171,9 +199,7 @@ impl Values {
             Data::Nil | Data::Bool(_) => unreachable!("constants have their entries"),
             Data::Transaction(..) => return None,
         };
-        let value = self.push(form, end, length)?;
-        self.known.insert_unique(widened(hash), (value, hash), |it| widened(it.1));
-        Some(value)
+        self.push(form, end, length)
     }
 
     #[inline]

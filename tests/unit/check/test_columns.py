@@ -6,7 +6,9 @@ import pickle
 import random
 import subprocess
 import sys
+from collections import Counter
 from dataclasses import replace
+from itertools import pairwise
 from unittest.mock import patch
 
 import pytest
@@ -221,3 +223,20 @@ def test_a_read_of_the_initial_value_is_not_blamed_after_it_was_written_again():
         for at, (f, it) in enumerate(calls)
     ]
     assert [it.culprit for it in check(History(operations), "register:initial=0").anomalies] == [3]
+
+
+@pytest.mark.parametrize("count", [300, 30_000])
+def test_equal_lists_are_one_value_however_far_apart(count):
+    """The core keeps lists in other places as their number grows, and if many share an item."""
+    rng = random.Random(count)
+    pairs = [(rng.randrange(9), rng.choice([9, it, 7 * it, it << 20])) for it in range(count)]
+    values = [*pairs, *pairwise(pairs)]
+    values += rng.sample(values, len(values))
+    operations = [Operation(n, 0, Call("read"), Outcome.OK, n, n, v) for n, v in enumerate(values)]
+    compact = without_objects(operations)
+    assert columns.counts(compact, "result") == Counter(values)
+    wanted = [*values[::50], (10, 9), (10, count // 2)]
+    assert columns.having(compact, "result", wanted) == columns.having(operations, "result", wanted)
+    made = columns.as_objects(compact)
+    assert made == operations
+    assert len({id(it.result) for it in made}) == len({*values})
