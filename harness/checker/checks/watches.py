@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
-from operator import attrgetter
 
 from harness.checker.anomalies.results import counted, result_of
 from harness.checker.checks.key_check import KeyCheck, Keys
@@ -14,10 +13,11 @@ from harness.checker.search.limits import Budget
 from harness.checker.watches.events import EventLog
 from harness.checker.watches.key_history import KeyHistory
 from harness.checker.watches.listeners import Listeners
-from harness.checker.watches.silence import NOTABLE_NS, Patience, continued_calls
+from harness.checker.watches.silence import NOTABLE_NS, Patience
+from harness.core.columns import as_objects
 from harness.core.faults import FaultRecord
 from harness.core.gc_control import gc_disabled
-from harness.core.operations import History
+from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.units import show_ms
 from harness.core.verdict import REMARK, Anomaly, CheckResult, Verdict
@@ -53,13 +53,17 @@ class _Check(KeyCheck):
         self._faults = faults
 
     def judge(self, keys: Keys, history: History, budget: Budget) -> CheckResult:
-        known = [KeyHistory(it) for it in keys.values()]
-        # Making the objects of the operations again would take longer than sorting these.
-        ordered = sorted(chain(*keys.values()), key=attrgetter("index"))
-        patience = Patience(self._faults, continued_calls(ordered))
-        logs = {it: EventLog(it) for it in known if it.watches}
+        # They outlive the logs, because freeing them in their own order is faster.
+        operations = [*map(as_objects, keys.values())]
+        return self._judge(operations, history, budget)
+
+    def _judge(
+        self, keys: Sequence[Sequence[Operation]], history: History, budget: Budget
+    ) -> CheckResult:
+        known, patience = [*map(KeyHistory, keys)], Patience(self._faults, chain(*keys))
+        logs = [EventLog(it) for it in known if it.watches]
         listeners = [Listeners(it, patience.continued) for it in known if it.listens]
-        parts: list[EventLog | Listeners] = [*logs.values(), *listeners]
+        parts: list[EventLog | Listeners] = [*logs, *listeners]
 
         def found() -> Iterator[Anomaly]:
             for part in parts:
@@ -73,12 +77,8 @@ class _Check(KeyCheck):
         figures = {"keys": len(keys), "events": events, "writes": writes}
         scope = f"{counted(events, 'event')} of {counted(len(keys), 'key')}"
         if logs:
-            figures["compacted"] = sum(it.compacted for it in logs.values())
-            figures["delivered"] = delivered = sum(
-                it.call.value in log.values
-                for key, log in logs.items()
-                for it in key.acknowledged_writes
-            )
+            figures["compacted"] = sum(it.compacted for it in logs)
+            figures["delivered"] = delivered = sum(it.delivered for it in logs)
             enough = delivered >= max(1, LEAST_DELIVERED * writes)
             doubt = f"watches delivered only {delivered:,} of {counted(writes, 'write')}"
         else:

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, pairwise
-from typing import cast
+from itertools import count, pairwise
+from operator import attrgetter
+from typing import Any, cast
 
 from harness.checker.anomalies.results import Uncheckable
 from harness.checker.watches import deletes, findings
@@ -19,7 +20,7 @@ from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
 from harness.core.columns import FOREVER
 from harness.core.findings import Finding
-from harness.core.operations import Operation
+from harness.core.operations import Operation, Outcome
 from harness.core.sequences import Cell, Row
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
@@ -32,45 +33,86 @@ class EventLog:
     Attributes:
         received: the number of events in all answers.
         compacted: the number of answers that report a compaction.
-        values: those in the log, each with the place of its first event.
+        delivered: the number of acknowledged writes that have an event.
     """
 
     def __init__(self, key: KeyHistory) -> None:
         self._key = key
-        self.received = self.compacted = 0
-        self._answers: list[tuple[Operation, int, tuple[WatchEvent, ...]]] = []
-        first: dict[int, tuple[WatchEvent, Operation]] = {}
-        for it in sorted(key.watches, key=end_of):
+        self.received = self.compacted = self.delivered = 0
+        self._answers: list[Operation] = []
+        """The calls that received events."""
+        self._empty: list[Operation] = []
+        events, witnesses = self._read_answers()
+        self._revisions = sorted(events)
+        self._log = tuple(map(events.__getitem__, self._revisions))
+        self._witnesses = [*map(witnesses.__getitem__, self._revisions)]
+        """The call that first received each event."""
+        self._writes: list[Operation | None] = []
+        self._places: dict[Value, int] = {}
+        """The place of the first event with each value."""
+        self._deleted: list[int] = []
+        """The places of the events without a value."""
+        self._opens = [-FOREVER]
+        """The earliest time at which each gap can have begun."""
+        self._closes: list[int] = []
+        """The latest time at which each gap can have ended."""
+        self._writes_fit = self._place_events()
+        self._crossed: list[Operation | None] = [None] * (len(self._log) + 1)
+        """For each gap, a call whose answer says that it has no change."""
+
+    def _read_answers(self) -> tuple[dict[int, WatchEvent], dict[int, Operation]]:
+        """For each revision, the event that was received first, and the call that received it."""
+        first: dict[int, WatchEvent] = {}
+        witnesses: dict[int, Operation] = {}
+        for it in sorted(self._key.watches, key=attrgetter("end")):
             after, events = it.call.value, events_of(it.result)
             if type(after) is not int:
                 raise Uncheckable(f"event {it.index}: a watch needs a revision, not {show(after)}")
             if events:
-                self._answers.append((it, after, events))
+                self._answers.append(it)
                 self.received += len(events)
                 for event in events:
                     if event[0] not in first:
-                        first[event[0]] = event, it
-            elif events is None:
-                if (compacted_of(it.result) or 0) <= after:
-                    raise Uncheckable(
-                        f"the watch after revision {after} returned {show(it.result):.60}. Return "
-                        'a list of (revision, value), or {"compacted": N} with a later revision'
-                    )
+                        first[event[0]], witnesses[event[0]] = event, it
+            elif events is not None:
+                self._empty.append(it)
+            elif (compacted_of(it.result) or 0) > after:
                 self.compacted += 1
-        self._revisions = sorted(first)
-        self._log = tuple(first[it][0] for it in self._revisions)
-        self._witnesses = [first[it][1] for it in self._revisions]
-        """The call that first received each event."""
-        self._writes = [key.writes.get(value) for _, value in self._log]
-        self.values = {self._log[it][1]: it for it in reversed(range(len(self._log)))}
-        starts = (it.start if it else -FOREVER for it in self._writes)
-        self._opens = [*accumulate(starts, max, initial=-FOREVER)]
-        """The earliest time at which each gap can have begun."""
-        ends = map(end_of, map(self._proof, reversed(range(len(self._log)))))
-        self._closes = [*accumulate(ends, min, initial=FOREVER)][::-1]
-        """The latest time at which each gap can have ended."""
-        self._crossed: list[Operation | None] = [None] * (len(self._log) + 1)
-        """For each gap, a call whose answer says that it has no change."""
+            else:
+                raise Uncheckable(
+                    f"the watch after revision {after} returned {show(it.result):.60}. Return "
+                    'a list of (revision, value), or {"compacted": N} with a later revision'
+                )
+        return first, witnesses
+
+    def _place_events(self) -> bool:
+        """Finds the write and the times of each event. Returns False if a write may be wrong.
+
+        It is one loop, because each further one would fetch all operations from memory again.
+        """
+        writes, ok, failed = self._key.writes, Outcome.OK, Outcome.FAIL
+        opens, fit = -FOREVER, True
+        for place, (_, value) in enumerate(self._log):
+            write, end = writes.get(value), end_of(self._witnesses[place])
+            if value is None:
+                self._deleted.append(place)
+            elif self._places.setdefault(value, place) != place or not write:
+                fit = False
+            elif write.outcome is ok:
+                self.delivered += 1
+            elif write.outcome is failed:
+                fit = False
+            if write:
+                opens = max(opens, write.start)
+                if write.end is not None and write.end < end:
+                    end = write.end
+            if end < opens:
+                fit = False
+            self._writes.append(write)
+            self._opens.append(opens)
+            self._closes.append(end)
+        self._closes = _lowest_from_each([*self._closes, FOREVER])
+        return fit
 
     def anomalies(self, patience: Patience) -> Iterator[Anomaly]:
         """The violations. Each step relies on the earlier ones, so the first that fails ends it."""
@@ -89,8 +131,11 @@ class EventLog:
 
     def _wrong_answers(self) -> Iterator[Anomaly]:
         revisions, log = self._revisions, self._log
-        for call, after, events in self._answers:
-            first = bisect_right(revisions, after)
+        following = dict(zip(revisions, count(1)))
+        for call in self._answers:
+            after: Any = call.call.value
+            events: Any = call.result
+            first = following.get(after) or bisect_right(revisions, after)
             last = first + len(events)
             if log[first:last] != events:
                 yield self._disorder(call, after, events) or self._difference(call, first, events)
@@ -124,10 +169,12 @@ class EventLog:
         return self._anomaly(kind, sentence, [other, call], due[0])
 
     def _wrong_writes(self) -> Iterator[Anomaly]:
+        if self._writes_fit:
+            return
         for place, (_, value) in enumerate(self._log):
             if value is None:
                 continue
-            call, first = self._witnesses[place], self.values[value]
+            call, first = self._witnesses[place], self._places[value]
             if phantom := self._key.why_phantom(value, call):
                 yield self._wrong_event(findings.PHANTOM, place, *phantom)
             elif first != place:
@@ -136,13 +183,13 @@ class EventLog:
                 yield self._wrong_event(findings.REPEATED, place, how, proof)
             elif (write := self._key.writes[value]).start > self._closes[place + 1]:
                 older = bisect_right(self._closes, self._closes[place + 1]) - 1
-                if self.values[self._log[older][1]] == older or not self._writes[older]:
+                if not self._writes[older] or self._places[self._log[older][1]] == older:
                     how = f"but {_words(self._log[older])} was done before this write began"
                     proof = [self._proof(older), write, self._witnesses[older], call]
                     yield self._wrong_event(findings.REORDERED, place, how, proof)
 
     def _wrong_deletes(self) -> Iterator[Anomaly]:
-        if not (places := [place for place, it in enumerate(self._log) if it[1] is None]):
+        if not (places := self._deleted):
             return
         calls = [(it.start, end_of(it)) for it in self._key.deletes]
         windows = [(self._opens[it], self._closes[it]) for it in places]
@@ -156,17 +203,17 @@ class EventLog:
         if not wrong:  # The times of the deletes also limit those of the gaps around them.
             for place, window in zip(places, narrow, strict=True):
                 self._opens[place + 1], self._closes[place] = window
-            self._opens = [*accumulate(self._opens, max)]
-            self._closes = [*accumulate(reversed(self._closes), min)][::-1]
+            self._opens = _highest_up_to_each(self._opens)
+            self._closes = _lowest_from_each(self._closes)
 
     def _missed_by_all(self) -> Iterator[Anomaly]:
         """A change without an event needs a gap that no watch has crossed.
 
         A delete also fits wherever the key has no value, because it need not have an event there.
         """
-        unseen = [it for it in self._key.acknowledged_writes if it.call.value not in self.values]
+        unseen = [it for it in self._key.acknowledged_writes if it.call.value not in self._places]
         unwatched = [gap for gap, call in enumerate(self._crossed) if call is None]
-        empty = [0, *(gap for gap, it in enumerate(self._log, 1) if it[1] is None)]
+        empty = [0, *(place + 1 for place in self._deleted)]
         deleted = self._key.acknowledged_deletes
         for changes, gaps in ((unseen, unwatched), (deleted, sorted(unwatched + empty))):
             for it in changes:
@@ -195,9 +242,8 @@ class EventLog:
 
     def _stuck(self, patience: Patience) -> Iterator[Anomaly]:
         waits: dict[tuple[int, Value], list[Operation]] = {}
-        for it in self._key.watches:
-            if it.result == ():
-                waits.setdefault((it.process, it.call.value), []).append(it)
+        for it in self._empty:
+            waits.setdefault((it.process, it.call.value), []).append(it)
         for calls in filter(is_notable, waits.values()):
             after = cast(int, calls[0].call.value)
             if not (due := self._due(after)):
@@ -236,6 +282,17 @@ class EventLog:
             lacks = call is culprit and revision not in dict(events)
             rows.append(_row(call, at, wrong=call is culprit, lacking=revision if lacks else None))
         return pictured(kind, sentence, proof, "revision", rows)
+
+
+def _highest_up_to_each(times: list[int]) -> list[int]:
+    """Like ``accumulate(times, max)``, but several times as fast."""
+    highest = -FOREVER
+    return [highest := it if it > highest else highest for it in times]
+
+
+def _lowest_from_each(times: list[int]) -> list[int]:
+    lowest = FOREVER
+    return [lowest := it if it < lowest else lowest for it in reversed(times)][::-1]
 
 
 def _row(call: Operation, place: int, *, wrong: bool, lacking: int | None = None) -> Row:

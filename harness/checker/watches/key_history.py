@@ -34,19 +34,23 @@ class KeyHistory:
         self.deletes: list[Operation] = []
         self.watches: list[Operation] = []
         self.listens: list[Operation] = []
-        ok = Outcome.OK
+        self.acknowledged_writes: list[Operation] = []
+        self.acknowledged_deletes: list[Operation] = []
+        ok, failed = Outcome.OK, Outcome.FAIL
         for it in operations:
             call = it.call
             if call.f == "write":
                 if call.value is None or self.writes.setdefault(call.value, it) is not it:
                     raise Uncheckable(f"event {it.index}: each write of a key needs a new value")
+                if it.outcome is ok:
+                    self.acknowledged_writes.append(it)
             elif call.f == "delete":
-                if it.outcome is not Outcome.FAIL:
+                if it.outcome is not failed:
                     self.deletes.append(it)
+                if it.outcome is ok:
+                    self.acknowledged_deletes.append(it)
             elif it.outcome is ok:
                 (self.watches if call.f == WATCH.name else self.listens).append(it)
-        self.acknowledged_writes = [it for it in self.writes.values() if it.outcome is ok]
-        self.acknowledged_deletes = [it for it in self.deletes if it.outcome is ok]
 
     def why_phantom(self, value: Value, received: Operation) -> tuple[str, list[Operation]] | None:
         """Why a call cannot have received a value, with the proof. None if it can."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
+from operator import attrgetter
 
 from harness.checker.watches.findings import caller
 from harness.checker.watches.key_history import end_of
@@ -29,30 +31,30 @@ def is_notable(calls: Sequence[Operation]) -> bool:
     return bool(calls) and calls[-1].start - calls[0].start >= NOTABLE_NS
 
 
-def continued_calls(operations: Iterable[Operation]) -> set[int]:
-    """The event indices of the calls that repeat the last watch or listen of their process.
-
-    After an error or another key the client may have a new connection, so this does not count.
-    """
-    last: dict[int, tuple[Value, Value]] = {}
-    found, names, ok = set(), (WATCH.name, LISTEN.name), Outcome.OK
-    for it in operations:
-        if it.outcome is not ok:
-            last.pop(it.process, None)
-        elif it.call.f in names:
-            if last.get(it.process) == (asked := (it.call.key, it.call.value)):
-                found.add(it.index)
-            last[it.process] = asked
-    return found
-
-
-@dataclass(slots=True)
+@dataclass
 class Patience:
     """Judges the waits of a run. Without a record of its ``faults``, any wait may have a reason."""
 
     faults: Sequence[FaultRecord] | None
-    continued: Container[int]
+    operations: Iterable[Operation]
     longest_ns: int = 0
+
+    @cached_property
+    def continued(self) -> set[int]:
+        """The event indices of the calls that repeat the last watch or listen of their process.
+
+        After an error or another key the client may have a new connection, so this does not count.
+        """
+        last: dict[int, tuple[Value, Value]] = {}
+        found, names, ok = set(), (WATCH.name, LISTEN.name), Outcome.OK
+        for it in sorted(self.operations, key=attrgetter("index")):
+            if it.outcome is not ok:
+                last.pop(it.process, None)
+            elif it.call.f in names:
+                if last.get(it.process) == (asked := (it.call.key, it.call.value)):
+                    found.add(it.index)
+                last[it.process] = asked
+        return found
 
     def complaint(
         self, calls: Sequence[Operation], what: str, known: Operation, ahead: Iterable[Operation]
