@@ -11,7 +11,7 @@ from harness.checker.anomalies.losses import Loss
 from harness.checker.anomalies.results import SHOWN, counted, result_of
 from harness.checker.logs import groups, sends
 from harness.checker.logs.explain import explain
-from harness.checker.logs.facts import Facts, Flaw
+from harness.checker.logs.facts import Facts, Flaw, Log
 from harness.checker.logs.polls import Polls
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core import findings, logs
@@ -123,4 +123,15 @@ def _doubt(operations: Sequence[Operation], facts: Facts, doubts: list[str]) -> 
     ):
         words = f"no {'final ' * has_end}poll returned {unread:,} of the records"
         return f"{words}. {groups.ONLY_LATE}"
+    if not has_end and (dropped := sum(map(_only_in_failed_calls, facts.values()))):
+        return f"only calls that failed got {dropped:,} of the records"
     return doubts[0] if doubts else ""
+
+
+def _only_in_failed_calls(log: Log) -> int:
+    """The number of records that no consumer has processed, because its transaction aborted."""
+    values = {value for value, it in log.readers.items() if it.outcome is Outcome.FAIL}
+    for it, _, records in (*log.polls, *log.deliveries) if values else ():
+        if it.outcome is not Outcome.FAIL:
+            values.difference_update(value for _, value in records)
+    return len(values)

@@ -28,7 +28,7 @@ _SENTENCES = {
     findings.OFFSET_CONFLICT: "the offset {offset}{of} has two values, {other} and {value}",
     findings.DUPLICATE_RECORD: "the value {value} is at the offsets {other} and {offset}{of}",
     findings.ABORTED_RECORD: "{who} got {record}, whose send had failed or was aborted",
-    findings.UNSENT_RECORD: "{who} got {record}, which no client had sent",
+    findings.UNSENT_RECORD: "{who} got {record}, which no client had sent by then",
     findings.UNCOMMITTED_RECORD: "{who} got {record} inside the transaction that sent it",
     findings.CIRCULAR_POLLS: "{who} got {record} from a transaction that depends on its own sends",
     findings.UNCOMMITTED_OFFSET: "{who} got {offset} as the committed offset{of}, but no client "

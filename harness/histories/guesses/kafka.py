@@ -95,6 +95,8 @@ def _items(event: Entry) -> tuple[Value, ...]:
 def _move(consumer: _Consumer, call: Entry, end: Entry, *, is_late: bool) -> None:
     """A consumer keeps its place in the keys that it is assigned again."""
     rewinds = dict(call.others).get("seek-to-beginning?")
+    if end.type == "fail" and not rewinds:  # A rewind may have failed after some of its keys.
+        return
     consumer.subscribes = call.f == SUBSCRIBE or (consumer.subscribes and end.type != "ok")
     if end.type != "ok" or consumer.subscribes:
         consumer.places = {}

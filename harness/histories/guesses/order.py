@@ -86,7 +86,7 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         other_fields.keys_in_other_fields,
     ),
     # Jepsen's Kafka workload has a fixed meaning. These stages replace the three above.
-    "kafka events": (times.nanoseconds, clients.without_nemesis),
+    "kafka events": (times.nanoseconds, clients.without_nemesis, transactions.missing_processes),
     "kafka pairs": (clients.numbered_processes, outcomes.errors, times.order, kafka.operations),
     # These stages depend on the model, so the caller that knows it chooses among them.
     "names": (function_names.known_functions,),
