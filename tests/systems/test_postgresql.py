@@ -236,3 +236,25 @@ def test_a_run_reports_whether_its_anomaly_repeated(url, connect, tmp_path):
         assert all(it[:-1] in ran for own in proof.statements.values() for it in own)
     with connect() as user:
         assert [*user.execute("SELECT max(quorum_harness_owner) FROM harness_lists")] == [(0,)]
+
+
+GREETER = """
+import harness
+
+class Greeter:
+    def __init__(self, db):
+        self.db = db
+
+    @harness.operation(invariant=lambda is_equal: is_equal)
+    def greet(self, key):
+        return self.db.execute("SELECT ?::text", ["grüß"]).fetchone()[0] == "grüß"
+"""
+
+
+def test_an_application_gets_texts_from_a_database_without_an_encoding(server, tmp_path) -> None:
+    with psycopg.connect(host=str(server), user="test", dbname="shop", autocommit=True) as admin:
+        admin.execute("CREATE DATABASE plain OWNER app ENCODING SQL_ASCII TEMPLATE template0")
+    (tmp_path / "greeter.py").write_text(GREETER, encoding="utf-8")
+    options = "--sql", f"postgresql://app@/plain?host={server}", "--time-limit", "3"
+    done = harness("run", "--workload", "greeter.py", *options, cwd=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr

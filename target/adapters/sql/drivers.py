@@ -64,6 +64,8 @@ def _psycopg(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:
         "host": ",".join(it.host for it in addresses),
         "port": ",".join(str(it.port) for it in addresses),
         "connect_timeout": ceil(timeout_s),
+        # From a database in SQL_ASCII, psycopg would otherwise return each text as bytes.
+        "client_encoding": "utf8",
         "user": url.user,
         "password": url.password,
         "dbname": url.database,
