@@ -144,7 +144,9 @@ class Family:
         least = max(self.least_nodes, self.variants[variant].least_nodes if variant else 1)
         if len(nodes) < least:
             named = f"{self.name}:{variant}" if variant else self.name
-            raise UsageError(f"{named} needs at least {least} nodes, not {len(nodes)}")
+            raise UsageError(
+                f"{named} needs at least {least} nodes, not {len(nodes)}. Choose another --nemesis."
+            )
         times = windows(rng, duration_ns, intensity)
         turns = self.turns(rng, len(times), len(nodes), variant)
         steps = []
