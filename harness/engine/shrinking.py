@@ -13,7 +13,7 @@ influence on the original failure.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
@@ -45,12 +45,14 @@ class Failure:
         at_ns: when the failure was certain, in nanoseconds since the load began.
         script: the calls that the clients made.
         key: the key of the violation, if it has one.
+        proof: the places in ``script.calls`` of the calls that prove the violation.
     """
 
     plan: Plan
     at_ns: int
     script: Script
     key: Value = None
+    proof: frozenset[int] = field(default=frozenset(), kw_only=True)
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""
@@ -228,6 +230,21 @@ def _one_key(search: _Search) -> None:
     if plan.runtime != "sim" and key is not None and {key} < {*_keys(plan)}:
         alone = _only_keys(plan, [key])
         search(alone if plan.schedule else _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone)
+
+
+def _only_proof(search: _Search) -> None:
+    """Tries the calls that prove the violation alone. A race without faults often needs no more."""
+    plan, script, proof = search.plan, search.failure.script, search.failure.proof
+    if plan.runtime == "sim" or plan.schedule or not proof:
+        return
+    calls = (
+        it for at, it in enumerate(script.calls) if at in proof or it.call.function.method == SET_UP
+    )
+    plan = _replace_parts(replace(plan, script=script), calls=calls)
+    plan = _only_keys(plan, [script.calls[at].call.key for at in proof])
+    alone = _only_clients(plan, sorted({it.thread for it in _script(plan).calls}))
+    if alone and len(_script(alone).calls) < len(script.calls):
+        search(_with_gaps_up_to(alone, LEAST_LOAD_NS) or alone)
 
 
 def _calls(plan: Plan) -> list[Call]:
@@ -446,6 +463,7 @@ _EARLIER_END = ("an earlier end", _earlier_end)
 _ONE_KEY = ("one key", _one_key)
 _COARSE: Sequence[tuple[str, Step]] = (
     _ONE_KEY,
+    ("the calls of the proof", _only_proof),
     _EARLIER_END,
     _FEWER_FAULTS,
     _EARLIER_END,

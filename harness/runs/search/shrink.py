@@ -13,7 +13,6 @@ from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
-from harness.core.values import Value
 from harness.core.verdict import ExitCode, Verdict
 from harness.engine.scripts import script_of
 from harness.engine.shrinking import Failure, shrink
@@ -47,12 +46,16 @@ class Signature:
         times = [at_ns for signature, at_ns in violations(record) if signature == self]
         return min(times, default=None)
 
-    def key(self, record: RunRecord) -> Value:
-        """The key of the example that a run's report shows for the violation."""
+    def failure(self, plan: Plan, record: RunRecord) -> Failure:
+        """The failure of a run, with the example that its report shows for the violation."""
+        found = Failure(plan, self.found_ns(record) or 0, script_of(plan, record.history))
         results = (it for it in record.results if it.checker == self.checker)
-        return next(
-            (it.key for one in results for it in one.anomalies if it.kind == self.kind), None
-        )
+        shown = next((it for one in results for it in one.anomalies if it.kind == self.kind), None)
+        if shown is None:
+            return found
+        load = (it for it in record.history.operations if not it.final)
+        proof = frozenset(at for at, it in enumerate(load) if it.index in shown.operations)
+        return replace(found, key=shown.key, proof=proof)
 
 
 def violations(record: RunRecord) -> list[tuple[Signature, int]]:
@@ -145,11 +148,9 @@ class Trials:
                 raise EnvironmentFailure(f"The plan cannot run here: {record.ending.sentence}")
             self._rehearsed = self._rehearsed or load_rehearsal(record.folder)
             self.odd += record.ending.exit_code is ExitCode.INTERNAL
-            at_ns = self.signature.found_ns(record)
-            if at_ns is None:
+            if self.signature.found_ns(record) is None:
                 return None
-            script = script_of(plan, record.history)
-            failure = Failure(plan, at_ns, script, self.signature.key(record))
+            failure = self.signature.failure(plan, record)
             self.on_failure(failure, record.folder)
             return failure
 
@@ -182,8 +183,7 @@ def first_failure(record: RunRecord, signature: Signature) -> Failure:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=False))
-    at_ns = signature.found_ns(record)
-    return Failure(plan, at_ns or 0, script_of(plan, record.history), signature.key(record))
+    return signature.failure(plan, record)
 
 
 def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:

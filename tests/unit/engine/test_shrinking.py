@@ -160,3 +160,14 @@ def test_a_run_as_a_script_and_back() -> None:
     assert workload.next(0) is not None
     assert workload.next(0) is None
     assert workload.final() == script.final
+
+
+def test_on_real_nodes_the_calls_of_the_proof_are_tried_first() -> None:
+    whole, tried = replace(plan(0, 40), runtime="netns"), list[Plan]()
+    assert whole.script
+    first = Failure(whole, 8 * SECOND, whole.script, proof=frozenset({20, 31, 32}))
+    assert shrink(first, tried.append) is first
+    assert (script := tried[0].script)
+    assert [(it.thread, it.call.value) for it in script.calls] == [(1, 20), (0, 31), (1, 32)]
+    assert (script.clients, script.final) == (("n2", "n3"), whole.script.final)
+    assert tried[0].spec.time_limit_s < 2
