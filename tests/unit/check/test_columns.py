@@ -24,7 +24,7 @@ from harness.core import columns
 from harness.core.columns import Columns, as_columns
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.values import Record
+from harness.core.values import Record, Value
 from harness.core.verdict import Verdict
 from harness.reports.model import build
 from harness.runs.judge.path import judge
@@ -230,7 +230,7 @@ def test_equal_lists_are_one_value_however_far_apart(count):
     """The core keeps lists in other places as their number grows, and if many share an item."""
     rng = random.Random(count)
     pairs = [(rng.randrange(9), rng.choice([9, it, 7 * it, it << 20])) for it in range(count)]
-    values = [*pairs, *pairwise(pairs)]
+    values: list[Value] = [*pairs, *pairwise(pairs)]
     values += rng.sample(values, len(values))
     operations = [Operation(n, 0, Call("read"), Outcome.OK, n, n, v) for n, v in enumerate(values)]
     compact = without_objects(operations)
