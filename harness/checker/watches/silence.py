@@ -70,9 +70,8 @@ class Patience:
         if self.faults is None:
             return None
         node = calls[-1].node or OR_PEER
-        beside = (it for it in ahead if it.node == node and not node.endswith(OR_PEER))
-        witness = next(beside, None)
-        pauses = [it for it in self._pauses(node, witness) if it[1] > calls[0].start]
+        beside = [it for it in ahead if it.node == node and not node.endswith(OR_PEER)]
+        pauses = [it for it in self._pauses(node, beside) if it[1] > calls[0].start]
         waited_ns, last = 0, calls[0]
         for it in calls[1:]:
             is_paused = any(since < it.start and last.start < until for since, until in pauses)
@@ -90,13 +89,12 @@ class Patience:
             f"{caller(last)} watched {show(last.call.key)} for {show_ms(waited_ns)} without a "
             f"fault or an error, but received neither {what} nor a later change"
         )
-        if witness is None:
+        if not beside:
             return f"{sentence}.", [known, last]
-        return f"{sentence}, although {caller(witness)} did.", [known, witness, last]
+        return f"{sentence}, although {caller(beside[0])} did.", [known, beside[0], last]
 
-    def _pauses(self, node: str, witness: Operation | None) -> Iterator[tuple[int, int]]:
-        """The periods that do not count. The ``witness`` shows that the node has caught up."""
-        caught_up_ns = end_of(witness) if witness else FOREVER
+    def _pauses(self, node: str, witnesses: Sequence[Operation]) -> Iterator[tuple[int, int]]:
+        """The periods that do not count. The ``witnesses`` show that the node has caught up."""
         for fault in self.faults or ():
             starts = (fault.began_ns or fault.asked_ns, *(it.start_ns for it in fault.spans()))
             since = min(filter(None, starts), default=0)
@@ -104,4 +102,8 @@ class Patience:
             until = (fault.ended_ns or since) if is_over else FOREVER
             # TCP and drivers double their pauses, so they may return as late as the fault was long.
             back_off_ns = until - since if fault.spans(*_DISCONNECTING, node=node) else 0
+            # After a restart, a node must catch up again with what it had delivered before.
+            restarts = fault.spans(Effect.DOWN, Effect.RESTARTED, node=node)
+            back_ns = max((it.end_ns or until for it in restarts), default=0)
+            caught_up_ns = next((end_of(it) for it in witnesses if it.start >= back_ns), FOREVER)
             yield since, max(until + back_off_ns, min(caught_up_ns, until + CATCH_UP_NS))
