@@ -26,7 +26,14 @@ def connected(text):
 
 def given_to_libpq(text):
     with patch("psycopg.connect", dict):
-        return {name: it for name, it in connected(text).items() if name != "connect_timeout"}
+        given = {name: it for name, it in connected(text).items() if name != "connect_timeout"}
+    assert given.pop("client_encoding") == "utf8"
+    return given
+
+
+def test_a_url_can_choose_another_encoding():
+    with patch("psycopg.connect", dict):
+        assert connected("postgresql://db/?client_encoding=latin1")["client_encoding"] == "latin1"
 
 
 TEXTS = st.text("ab1 '\\@:/?&=%#+é", min_size=1, max_size=8)
