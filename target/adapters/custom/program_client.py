@@ -34,6 +34,7 @@ SETTINGS = Call("settings", "settings")
 """Asks what the program asks of the system. The result is JSON text, which keeps its order."""
 
 _LONGEST_LINE = 1 << 22
+_KEPT_ERROR_BYTES = 1 << 16
 
 
 class ProgramClient(Closing):
@@ -52,7 +53,7 @@ class ProgramClient(Closing):
         self._node = node
         self._answering = node + OR_PEER if "{nodes:" in command else node
         self._process: asyncio.subprocess.Process | None = None
-        self._watch: asyncio.Task[None] | None = None
+        self._watch: asyncio.Task[bytes] | None = None
         self._action: Call | None = None
         self.answered = False
         """Whether the program answered the last call, even if it refused it."""
@@ -85,7 +86,7 @@ class ProgramClient(Closing):
                 process.stdin.write(json.dumps(request).encode() + b"\n")
                 await process.stdin.drain()
                 line = await process.stdout.readline()
-            answer = json.loads(line) if line else await self._raise_exit(process)
+            answer = json.loads(line) if line else await self._raise_exit()
             return self._answered(call, answer)
         except (OSError, TimeoutError, ValueError) as error:
             await self._close()
@@ -113,14 +114,14 @@ class ProgramClient(Closing):
             )
         except OSError as error:
             raise UsageError(f"client {argv[0]} cannot be started: {error.strerror}") from error
-        self._watch = asyncio.create_task(_kill_if_cancelled(self._process))
+        self._watch = asyncio.create_task(_watch_until_exit(self._process))
         return self._process
 
-    async def _raise_exit(self, process: asyncio.subprocess.Process) -> Any:
-        assert process.stderr is not None
-        lines = (await process.stderr.read()).decode(errors="replace").strip().splitlines()
+    async def _raise_exit(self) -> Any:
+        assert self._watch is not None
         # A kill would reap the ended process before asyncio does, which then prints a warning.
-        await asyncio.wait_for(process.wait(), 1)
+        errors = await asyncio.wait_for(asyncio.shield(self._watch), 1)
+        lines = errors.decode(errors="replace").strip().splitlines()
         raise ValueError(f"the client ended: {lines[-1] if lines else 'no error output'}")
 
     def _answered(self, call: Call, answer: Any) -> Completion:
@@ -158,11 +159,19 @@ class ProgramClient(Closing):
             await process.wait()
 
 
-async def _kill_if_cancelled(process: asyncio.subprocess.Process) -> None:
-    """Waits for the end of a program, and kills it if the event loop ends first."""
+async def _watch_until_exit(process: asyncio.subprocess.Process) -> bytes:
+    """Returns the end of a program's error output. Kills the program if the event loop ends first.
+
+    The output is read all the time, because a full pipe would block the program.
+    """
+    assert process.stderr is not None
+    errors = b""
     try:
+        while more := await process.stderr.read(_KEPT_ERROR_BYTES):
+            errors = (errors + more)[-_KEPT_ERROR_BYTES:]
         await process.wait()
     except asyncio.CancelledError:
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+    return errors
