@@ -112,7 +112,7 @@ class _Issue:
 
     def _summary(self) -> Iterator[str]:
         report, name, kind = self.report, self.plan.spec.target, finding(self.anomaly.kind)
-        title = f"{self.release or name}: {kind}"
+        title = f"{self.plan.spec.subject(self.release or name)}: {kind}"
         yield f"# {self._prose(title)}"
         yield markdown.prose(shorten(self.hide(self.record.ending.sentence), 1000))
         yield self._prose(report.level_line)

@@ -8,7 +8,7 @@ from pathlib import PurePath
 from typing import Any
 
 from harness.core.faults import FaultStep
-from harness.core.isolation import ASKABLE, ISOLATION_LEVELS
+from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
 from harness.core.operations import Call
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
@@ -368,6 +368,16 @@ class RunSpec:
         if not file.endswith(".py"):
             return self.workload
         return kind.rpartition(".")[2] or PurePath(file).stem
+
+    def subject(self, system: str) -> str:
+        """What a verdict is about, such as ``etcd`` or ``hotel on PostgreSQL at read committed``.
+
+        An application comes first, because a violation of its rules may be its own bug.
+        """
+        if self.workload_name in (self.workload, self.target):
+            return system
+        level = f" at {level_words(self.isolation)}" if self.isolation else ""
+        return f"{self.workload_name} on {system}{level}"
 
 
 FLAGS: Mapping[str, str] = {

@@ -261,6 +261,15 @@ def test_wrong_sql_is_a_mistake(tmp_path, statement, named) -> None:
     assert named in load_run(tmp_path / "runs" / "latest").ending.sentence
 
 
+def test_the_verdict_and_the_bug_report_name_the_application_and_the_level(tmp_path) -> None:
+    (file := tmp_path / "hotel.py").write_text(HOTEL.read_text())
+    edit(file, "return False", "pass")
+    harness("run", "--workload", "hotel.py", "--sql", "sqlite:///t.db", *SHORT, cwd=tmp_path)
+    title, _, verdict, *_ = (tmp_path / "runs/latest/issue.md").read_text().splitlines()
+    assert title.startswith("# hotel on SQLite")
+    assert verdict.startswith("hotel on SQLite at serializable ")
+
+
 def test_an_exception_rolls_the_transaction_back(tmp_path) -> None:
     class Notes:
         def __init__(self, db: Any) -> None:

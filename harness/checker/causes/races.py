@@ -21,7 +21,8 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE):
         return None
     for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):
-        return Cause(evidence=("This is no race." if it == anomaly else it.sentence,))
+        mistake = "The application or its rule has a mistake, because one client alone shows this."
+        return Cause(evidence=(mistake if it == anomaly else it.sentence,))
     pairs = combinations(named_by(record, anomaly), 2)
     overlap = any(one.end is not None and other.start <= one.end for one, other in pairs)
     if not overlap or any(it.asked_ns <= (anomaly.at_ns or 0) for it in record.faults):

@@ -64,9 +64,7 @@ def _outcome(
     record: RunRecord, results: Sequence[CheckResult], trouble: BaseException | None
 ) -> Ending:
     found = adequacy(record)
-    name = record.plan.spec.target if record.plan else "The system"
-    if record.plan and record.plan.spec.workload_name not in (record.plan.spec.workload, name):
-        name = f"{record.plan.spec.workload_name} on {name}"  # The bug may be the application's.
+    name = record.plan.spec.subject(record.plan.spec.target) if record.plan else "The system"
     bad = [result for result in results if result.verdict is Verdict.INVALID]
     if bad:
         return Ending.of(RunOutcome.BROKEN, headline(name, bad, record.history), found)
@@ -155,7 +153,7 @@ def _tested(name: str, found: Adequacy) -> str:
     if figures["ok_during"]:
         during = f"{figures['ok_during']:,} of them answered during {faults}"
     elif figures["faults"]:
-        during = f"before and after {faults}, during which none was answered"
+        during = f"none of them answered during {faults}"
     words = f"{counted(figures['ok'], 'successful operation')}, {during}"
     return f"{name} kept every promise that was checked: {words}."
 

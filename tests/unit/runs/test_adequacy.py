@@ -138,7 +138,7 @@ def test_answers_after_the_servers_were_started_again_do_not_count_as_during_a_f
     run = record([*MANY, *ENOUGH, AFTER], [replace(killed, healing_ns=105)], nemeses=("kill",))
     assert adequacy(run).figures["ok_during"] == adequacy(run).figures["F1.ok"] == 0
     assert ending(run, (VALID,)).sentence.endswith(
-        "21 successful operations, before and after 1 fault, during which none was answered."
+        "21 successful operations, none of them answered during 1 fault."
     )
     one = replace(killed, healing_ns=105, resolved={"nodes": ("n1",)})
     run = record([*MANY, *ENOUGH, AFTER], [one], nemeses=("kill",))
