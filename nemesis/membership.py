@@ -456,7 +456,7 @@ async def _insist(
                 refusal = f" ({why})" if member_operator(context.target) else ""
                 give_up_if_late(context, f"a change of the members{refusal}")
             if asyncio.get_running_loop().time() >= deadline:
-                raise EnvironmentFailure(f"members not changed: {why}") from error
+                raise EnvironmentFailure(f"no leader changed the members: {why}") from error
         await asyncio.sleep(poll_s)
 
 

@@ -124,4 +124,4 @@ def test_in_netns_the_share_of_failing_runs_is_reported(tmp_path: Path) -> None:
     done = harness("shrink", str(small), "--runs", "1", "--time", "20", "--json", cwd=tmp_path)
     found, tried = last_json(done)["confirmed"]
     assert 0 <= found <= tried and 1 <= tried <= 5
-    assert f"It failed in {found}/{tried} (" in done.stdout
+    assert f"It failed in {found} of {tried} repetition" in done.stdout

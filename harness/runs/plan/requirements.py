@@ -80,7 +80,8 @@ def check_programs(runtime: Runtime, target: Target, *, own_servers: bool) -> No
     """
     if isinstance(runtime, OwnsEventLoop) and not isinstance(target, Simulable):
         raise EnvironmentFailure(
-            f"Target {target.name} has no simulated server. Use --runtime docker or netns."
+            f"Target {target.name} has no simulated server. Use --runtime docker or netns, "
+            "or vm for runs that repeat exactly."
         )
     needed = programs_of(target) if own_servers else ()
     for missing in (lacking_library(target), *(lacking_program(runtime, it) for it in needed)):
