@@ -115,7 +115,8 @@ def sections(specs: Sequence[RunSpec], cells: Mapping[RunSpec, Cell]) -> dict[st
         yield "| row | database | asked for | kept without faults | kept with faults |"
         yield "|---|---|---|---|---|"
         for number, (names, row) in enumerate(rows.items(), 1):
-            texts = (row[it].text if it in row else "–" for it in (False, True))
+            calm, faulty = (row[it].text if it in row else "–" for it in (False, True))
+            texts = calm, "same" if faulty == calm else faulty
             yield f"| {' | '.join((str(number), *names, *texts))} |"
 
     def commands() -> Iterator[str]:

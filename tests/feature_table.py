@@ -110,12 +110,13 @@ def page() -> str:
         *(f"| {name} | `{command}` |" for name, (command, _) in WAYS.items()),
         "\nThe tables assume a [client](clients.md) with `leader()`, `position` and all "
         "[operators' actions](clients.md#operators-actions). If you pass `--rejoin`, "
-        "`membership:replace` works with a command and with Compose, and is then the only variant.",
-        "\n## Faults\n\nA variant is listed only if it differs from its [nemesis](nemeses.md).\n",
+        "`membership:replace` also works with a command and with Compose.",
+        "\n## Faults\n\n`harness list nemeses` describes the variants, such as `membership:wipe`. "
+        "They are listed only if they differ from their [nemesis](nemeses.md).\n",
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "
         "[workloads](workloads.md) have their own checks of the history, which work wherever the "
-        "client has their operations. A run with `--sql` has the checks of the last column. "
+        "client has their operations. With `--sql`, the last column applies to any nodes. "
         "A command also gets checks of Raft if it writes [traces](trace-format.md).\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]

@@ -238,8 +238,8 @@ class RunSpec:
     client_processes: int = _named(
         0,
         "--client-processes",
-        "The number of processes for the clients, which then share no objects. 0 means one, or "
-        "with --sql at a high --rate up to four.",
+        "The number of processes for the clients, which then share no objects. 0 lets the "
+        "harness choose.",
         least=0,
         most=64,
     )
