@@ -48,7 +48,7 @@ CONCERNS = {
 """What MongoDB is asked for (``examples/mongodb/transactions.py``)."""
 
 _KEPT = re.compile(
-    r"; (?:kept |(?=no violation))(.*?)(?:;| in [\d,]+ transactions|, which [a-z ]+ allows|\.|$)"
+    r"; (?:kept |(?=no violation))(.*?)(?:;| in \d|, which [a-z ]+ allows|\.|$)"
 )
 
 

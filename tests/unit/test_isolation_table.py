@@ -27,7 +27,7 @@ nemeses = ["none", "partition"]
 
 @pytest.mark.parametrize(
     ("bug", "cell"),
-    [("", "✓ strict serializable"), ("reads-unchecked", "**✕** snapshot isolation")],
+    [("", "✓ strict serializable |"), ("reads-unchecked", "**✕** snapshot isolation")],
 )
 def test_a_cell_has_the_level_that_was_kept_and_its_command(
     bug: str,
