@@ -47,9 +47,7 @@ CONCERNS = {
 }
 """What MongoDB is asked for (``examples/mongodb/transactions.py``)."""
 
-_KEPT = re.compile(
-    r"; (?:kept |(?=no violation))(.*?)(?:;| in \d|, which [a-z ]+ allows|\.|$)"
-)
+_KEPT = re.compile(r"; (?:kept |(?=no violation))(.*?)(?:;| in \d|, which [a-z ]+ allows|\.|$)")
 
 
 class Cell(NamedTuple):

@@ -116,8 +116,8 @@ def page() -> str:
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "
         "[workloads](workloads.md) have their own checks of the history, which work wherever the "
-        "client has their operations. With `--sql`, the last column applies to any nodes. "
-        "A command also gets checks of Raft if it writes [traces](trace-format.md).\n",
+        "client has their operations. Every run with `--sql` has the checks of “URL only”. "
+        "A `--server` also gets the checks of Raft if it writes [traces](trace-format.md).\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]
     return "\n".join(lines)

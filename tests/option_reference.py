@@ -17,7 +17,7 @@ INTRODUCTION = """\
 # Commands and options
 
 In [`harness.toml`](your-system.md#harnesstoml), an option of `harness run` is a key of the table \
-`[run]`, without the leading dashes. If it has another key, this page names it. `--seeds`, \
+`[run]`, without the leading dashes. “Key:” marks the exceptions. `--seeds`, \
 `--trials`, `--tries` and `--test-count` are spellings of one option."""
 
 ENDING = """\
@@ -53,7 +53,8 @@ def item(option: click.Option, context: click.Context) -> str:
     """The list item of an option, with the text and the default that ``--help`` shows."""
     record = option.get_help_record(context)
     assert record is not None
-    words = re.sub(r"(?<!\S)--[a-z-]+|(?<!\S)\{\S+\}", r"`\g<0>`", option.help or "")
+    code = r"(?<!\S)(--runtime vm|--[a-z-]+|\{\S+\})|harness list \w+"
+    words = re.sub(code, r"`\g<0>`", option.help or "")
     if isinstance(option.type, click.Choice) and not option.metavar:
         words += f" One of {', '.join(f'`{it}`' for it in option.type.choices)}."
     if default := re.search(r"\[default: ([^;\]]+)", record[1]):
@@ -68,7 +69,9 @@ def sections() -> Iterator[str]:
         context = click.Context(command, show_default=True)
         options = [it for it in command.params if isinstance(it, click.Option) and not it.hidden]
         items = {it: item(it, context) for it in options}
-        yield from (f"## harness {name}", purpose)
+        arguments = " ".join(command.collect_usage_pieces(context)[1:])
+        yield f"## harness {name}"
+        yield f"{purpose} Arguments: `{arguments}`." if arguments else purpose
         if name == "run":
             of_run = {*items.values()}
             yield from grouped(items)

@@ -35,12 +35,12 @@ RESULTS = {True: "violation", False: "not this violation", None: "no result"}
     "--moments",
     type=click.IntRange(2, 200),
     default=MOMENTS,
-    help="At how many moments to measure the probability.",
+    help="At how many moments to measure the probability of the violation.",
 )
 @count_option(
     "--test-count",
     None,
-    "The most runs for each moment. "
+    "The maximum number of runs per moment. "
     f"Default: {SIMULATED_COUNT} in simulation, {REAL_COUNT} on real nodes.",
 )
 @click.option("--timeout", type=SECONDS, help="How long to search, in seconds. Default: no limit.")

@@ -130,7 +130,7 @@ class RunSpec:
     server: str = _field(
         "",
         "--server",
-        "A command that starts one node. It may contain {node}, {address}, {peers:PORT}, {home}.",
+        "A command that starts one node. It may contain {node}, {address}, {peers:PORT}, {data}.",
     )
     maelstrom: str = _field(
         "", "--maelstrom", "A program that speaks Maelstrom's protocol, such as ./node.py."
@@ -151,7 +151,7 @@ class RunSpec:
         ("all",),
         "--sql-variety",
         "What the seed may vary in SQL transactions, such as merge,savepoints. 'none' sends one "
-        "kind of statement to one table. An unknown name lists all.",
+        "kind of statement to one table. An unknown name lists all names.",
         joined=True,
     )
     isolation: str = _named(
@@ -248,7 +248,7 @@ class RunSpec:
     )
     burst: int = _field(1, "--burst", "How many calls a client may start at once.", least=1)
     txn_length: int = _named(
-        4, "--txn-length", "The most steps of a transaction.", least=1, most=100
+        4, "--txn-length", "The maximum number of steps in a transaction.", least=1, most=100
     )
     txn_keys: int = _named(
         8, "--txn-keys", "How many keys transactions use at a time.", least=1, most=10_000
@@ -321,7 +321,7 @@ class RunSpec:
         "Run clients in this host's network, where they reach nodes only at node.address().",
     )
     settled: bool = _named(
-        False, "--settled", "Treat the files of the servers' first start as synced in a power loss."
+        False, "--settled", "Power losses spare what the servers wrote before the load."
     )
     keep_going: bool = _field(False, "--keep-going", "Continue after a violation is found.")
     seed: int = _field(
