@@ -59,8 +59,8 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     """Returns a copy of the spec with the faults, workload and settings that its seed chooses.
 
     The copy has at least one of the given nemeses. Options of the target that the user has set are
-    not changed. A workload of transactions stays, and the seed chooses the ``--txn-*`` options that
-    the user has not set. The workloads ``log`` and ``watch`` stay too.
+    not changed. A workload outside :data:`WORKLOADS` stays, because another one may demand more
+    than the system promises. For transactions, the seed chooses the unset ``--txn-*`` options.
 
     Args:
         nemeses: whether the seed also chooses among the nemeses, and their intensity.
@@ -82,7 +82,7 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
         kept, intensity = spec.nemeses, spec.intensity
     options = tuple(_options(spec, system.target))
     if spec.workload in TRANSACTION_MODELS:
-        workload, spec = spec.workload, replace(spec, **_shape(spec))
+        spec = replace(spec, **_shape(spec))
     return replace(
         spec,
         nodes=spec.nodes if spec.names else nodes,
@@ -98,7 +98,7 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
 
 
 def _workload(spec: RunSpec, drawn: str, possible: list[str]) -> str:
-    if spec.workload in STREAMS:
+    if spec.workload not in WORKLOADS:
         return spec.workload
     usual, streams = ([it for it in some if it in possible] for some in (WORKLOADS, STREAMS))
     if streams and (one := derive(spec.seed, "swarm/streams").choice(usual + streams)) in streams:

@@ -171,6 +171,13 @@ def test_swarm_chooses_logs_and_watches_if_the_client_has_them(option, expected)
     assert {it.workload for it in specs} - {"cas-register"} == expected
 
 
+@pytest.mark.parametrize("workload", ["job-queue", "lease"])
+def test_swarm_does_not_replace_a_lenient_workload_by_a_strict_one(workload):
+    system = System(spec_of(f"--workload {workload}"))
+    specs = (swarm(replace(system.spec, seed=it), system) for it in range(20))
+    assert {it.workload for it in specs} == {workload}
+
+
 def test_swarm_keeps_an_option_that_was_set_to_its_default():
     system = System(spec_of("--workload list-append --txn-keys 8"))
     assert {swarm(replace(system.spec, seed=it), system).txn_keys for it in range(20)} == {8}
