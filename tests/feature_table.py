@@ -110,7 +110,7 @@ def page() -> str:
         *(f"| {name} | `{command}` |" for name, (command, _) in WAYS.items()),
         "\nThe tables assume a [client](clients.md) with `leader()`, `position` and all "
         "[operators' actions](clients.md#operators-actions). If you pass `--rejoin`, "
-        "`membership:replace` also works with a command and with Compose.",
+        "`--server` and `--compose` get `membership:replace` instead of its other variants.",
         "\n## Faults\n\n`harness list nemeses` describes the variants, such as `membership:wipe`. "
         "They are listed only if they differ from their [nemesis](nemeses.md).\n",
         *table("nemesis", faults),
