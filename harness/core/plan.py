@@ -222,8 +222,8 @@ class RunSpec:
     branches: tuple[str, ...] = _named(
         (),
         "--branch",
-        "MILLISECONDS:SEED[:NEMESIS]. From this time on, another seed decides the faults, and "
-        "NEMESIS begins. --guided uses this to vary a run.",
+        "MILLISECONDS:SEED[:NEMESIS]. After MILLISECONDS of load, SEED decides the faults. "
+        "NEMESIS, a name from --nemesis, is used only from then on. --guided varies runs this way.",
     )
     nodes: int = _field(
         5,
