@@ -60,6 +60,11 @@ def reap_later(child: subprocess.Popen[bytes]) -> subprocess.Popen[bytes]:
     return child
 
 
+def child_of(pid: int) -> subprocess.Popen[bytes]:
+    """The process that :func:`spawn` has just started."""
+    return next(child for child in _children if child.pid == pid)
+
+
 def reap() -> None:
     """Reaps all children that have ended.
 
