@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from collections import Counter
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from random import Random
 from typing import Literal
@@ -15,7 +17,7 @@ from harness.core.faults import Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader, Resolved, Variant
 from harness.core.values import Value, freeze
 from harness.nemesis import shapes
-from harness.nemesis.faults import ASK_S, Times, in_state, read, serving, stop, until
+from harness.nemesis.faults import ASK_S, REFUSED, Times, in_state, read, serving, stop, until
 from harness.nemesis.links import if_used
 from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import (
@@ -30,6 +32,7 @@ from harness.nemesis.selectors import (
     minority,
 )
 from harness.nemesis.shapes import ONE_WAY, RANDOM, SHAPES, TWO_WAY, Cut, around, between
+from harness.nemesis.staged_heal import heal_followers
 
 LEADER_NAME_S = 0.2
 """How long to wait for the name of the leader if only the report needs it."""
@@ -43,6 +46,8 @@ DROP_LIMIT_S = 3.0
 """How long a partition waits for the system to send a packet that is dropped."""
 HEAL_LIMIT_S = 10.0
 COUNTER_ROUNDS = 5
+AT_ONCE_EVERY = 3
+"""One of this number of partitions never heals in stages."""
 _CLIENTS_CUT = "clients cut"
 _UNUSED_PORT = 1
 
@@ -243,6 +248,33 @@ class PartitionFault:
             if not growing:
                 break
         return growing
+
+
+class StagedFault(PartitionFault):
+    """A partition that mostly heals in stages on real nodes. See :mod:`.staged_heal`."""
+
+    since_ns = 0
+    in_stages = False
+
+    async def apply(self, context: FaultContext) -> None:
+        await super().apply(context)
+        self.since_ns = context.seen.now()
+
+    async def prove(self, context: FaultContext) -> Proof:
+        proof = await super().prove(context)
+        # This is decided last, so that an interrupted run heals at once.
+        self.in_stages = context.seen.sets_pace and context.number % AT_ONCE_EVERY > 0
+        return proof
+
+    async def end(self, context: FaultContext) -> Proof:
+        last = None
+        if self.in_stages:
+            self.in_stages = False
+            with suppress(*REFUSED):  # The links must be healed in any case.
+                dropped = Counter(await context.cluster.network.dropped()) - Counter(self.before)
+                last = await heal_followers(context, self.cut, self.since_ns, dropped)
+        proof = await super().end(context)
+        return proof.plus(f"; the links of {last} were healed last", last=last) if last else proof
 
 
 @dataclass(kw_only=True)
@@ -500,4 +532,4 @@ class Partition(Family):
             case "clients":
                 return read(spec, ClientsFault)
             case _:
-                return read(spec, FlappingFault if "cut_ms" in spec.params else PartitionFault)
+                return read(spec, FlappingFault if "cut_ms" in spec.params else StagedFault)

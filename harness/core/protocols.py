@@ -514,6 +514,11 @@ class FaultContext:
         return self.left_s() <= 0
 
     @property
+    def number(self) -> int:
+        """The fault's place among those of its nemesis, such as 2 for ``P2``."""
+        return int("".join(filter(str.isdigit, self.id)) or 0)
+
+    @property
     def led(self) -> bool:
         """Whether the target can report its leader. If not, :meth:`leader` is only a guess."""
         # This runs at every poll for the leader, and isinstance() is slow for a protocol.
@@ -532,8 +537,7 @@ class FaultContext:
             match packets.most_common(2):
                 case [(busiest, most), (_, fewer)] if most > 1.25 * fewer:
                     return busiest
-            number = int("".join(filter(str.isdigit, self.id)) or 0)
-            return self.cluster.nodes[number % len(self.cluster.nodes)]
+            return self.cluster.nodes[self.number % len(self.cluster.nodes)]
         status = await self.leading(timeout_s)
         return None if status is None else status.node
 

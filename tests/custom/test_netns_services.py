@@ -28,8 +28,9 @@ def test_the_old_log_of_a_killed_leader_is_found(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.parametrize(("bug", "word"), [(True, "invalid"), (False, "valid")])
-def test_writes_that_a_returning_leader_loses_are_found(tmp_path, bug, word):
+@pytest.mark.parametrize("service", ["registers", "polite_followers"])
+def test_writes_that_a_returning_leader_loses_are_found(tmp_path, service, bug, word):
     need("netns")
-    options = services.options("registers", bug=bug)
+    options = services.options(service, bug=bug)
     result = harness.run(**options, nemesis="partition,kill", time_limit=20, seed=1, out=tmp_path)
     assert result.ending.word == word, result.story

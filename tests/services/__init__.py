@@ -18,6 +18,7 @@ SERVICES = {
     "job_queue": ("JobQueue", "job-queue"),
     "store": ("Store", "register"),
     "registers": ("Store", "register"),
+    "polite_followers": ("Store", "register"),
     "ids": ("Ids", "unique-ids"),
 }
 """The name of each service → its client class and its workload."""
