@@ -49,7 +49,7 @@ def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
     are_sets = any(it.call.f == "add" for it in samples(operations))
     found: dict[Value, dict[str, Copy]] = {}
     for read in [it for it in reads if it.final] or reads:
-        for key, value in _answers(read):
+        for key, value in answers(read):
             if key in changed and read.start > changed[key]:
                 if are_sets and isinstance(value, tuple):
                     value = tuple(sorted(value, key=show))
@@ -59,7 +59,8 @@ def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
     return {key: [*it.values()] for key, it in found.items()}
 
 
-def _answers(read: Operation) -> Iterator[tuple[Value, Value]]:
+def answers(read: Operation) -> Iterator[tuple[Value, Value]]:
+    """The keys that a read returned, each with its value."""
     if read.call.f == TXN:
         yield from ((key, value) for f, key, value in as_steps(read.result) if f == READ)
     elif read.call.f in READS:  # Other reads may return a part of a key, or any order.
@@ -80,8 +81,8 @@ def final_differences(
 ) -> list[tuple[Copy, Copy]]:
     """The :func:`differences` in the final reads of a run. It is fast if there are none."""
     final = of_form(operations, lambda it: it.final and it.outcome is Outcome.OK)
-    answers = {answer for it in final if only_reads(it.call) for answer in _answers(it)}
-    return differences(copies(operations), least_ns) if len(answers) > len(dict(answers)) else []
+    found = {answer for it in final if only_reads(it.call) for answer in answers(it)}
+    return differences(copies(operations), least_ns) if len(found) > len(dict(found)) else []
 
 
 def difference_words(found: Sequence[tuple[Copy, Copy]], *, timed: bool = True) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.steps import as_steps, changed_keys
@@ -14,7 +15,27 @@ from harness.core.values import Value
 def outdated_reads(operations: Sequence[Operation]) -> list[Call]:
     """The final reads to repeat, because all answers for a key lack an acknowledged write."""
     done = [it for it in operations if it.outcome is Outcome.OK]
-    return [*_of_registers(done), *_of_transactions([it for it in done if it.call.f == TXN])]
+    transactions = [operation for operation in done if operation.call.f == TXN]
+    return [*_of_registers(done), *_of_additions(done), *_of_transactions(transactions)]
+
+
+def _of_additions(done: Sequence[Operation]) -> list[Call]:
+    """The reads of sets and counters. Only the last answer of each node counts."""
+    added: defaultdict[Value, list[Any]] = defaultdict(list)
+    last: dict[tuple[Call, str | None], Value] = {}
+    for operation in done:
+        if operation.call.f in ("add", "increment"):
+            added[operation.call.key].append(operation.call.value)
+        elif operation.final and operation.call.f == "read":
+            last[operation.call, operation.node] = operation.result
+
+    def lacks(answer: Value, additions: list[Any]) -> bool:
+        if isinstance(answer, int):
+            return answer < sum(delta for delta in additions if isinstance(delta, int))
+        return not {*additions}.issubset(answer if isinstance(answer, tuple) else ())
+
+    old = (call for (call, _), answer in last.items() if lacks(answer, added[call.key]))
+    return [*dict.fromkeys(call for call in old if added[call.key])]
 
 
 def _of_registers(done: Sequence[Operation]) -> list[Call]:

@@ -12,6 +12,7 @@ from math import inf
 
 from harness.checker.anomalies import writes
 from harness.checker.anomalies.losses import as_final
+from harness.checker.anomalies.progress import unless_catching_up
 from harness.checker.anomalies.results import anomaly, counted, in_key, result_of
 from harness.checker.checks.counters import CounterCheck
 from harness.checker.checks.sets import SetCheck
@@ -59,7 +60,8 @@ class EventualCheck:
                 "after all writes and faults, and then read each key from every node"
             )
         scope = f"the last reads of {counted(compared, 'key')}"
-        return result_of(self.name, found, scope, doubt, {"keys": compared})
+        result = result_of(self.name, found, scope, doubt, {"keys": compared})
+        return unless_catching_up(result, history)
 
 
 def _flaws(

@@ -13,6 +13,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from harness.checker.anomalies.losses import KINDS, LOAD_READS, READ_BACK, as_final
+from harness.checker.anomalies.progress import unless_catching_up
 from harness.checker.anomalies.writes import WRITES, answered_reads
 from harness.checker.checks import endings
 from harness.checker.checks.linearizability import check, with_violations
@@ -68,7 +69,8 @@ def with_losses(result: CheckResult, evidence: Evidence, limits: Limits) -> Chec
 
     results = checked(proven)
     if anomalies := (*_first(results, kinds), *result.anomalies):
-        return with_violations(result, anomalies)
+        broken = with_violations(result, anomalies)
+        return broken if result.anomalies else unless_catching_up(broken, evidence.history)
     if result.verdict is not Verdict.VALID:
         return result
     for other in results + checked({it.call.key for it in operations if it.final} - proven):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from harness.checker.anomalies.progress import unless_catching_up
 from harness.checker.anomalies.results import counted
 from harness.checker.checks.linearizability import explaining
 from harness.checker.search.limits import LimitReached
@@ -105,12 +106,18 @@ class IsolationCheck:
 
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Runs :func:`check_isolation`."""
+
+        def judged(result: CheckResult) -> CheckResult:
+            may_lag = self.name != STRICT_SERIALIZABLE
+            return unless_catching_up(result, evidence.history) if may_lag else result
+
+        report = evidence.on_violation
         found = check_isolation(
             evidence.history,
             self.name,
             limits=limits,
             model=evidence.model,
             asked=evidence.isolation,
-            on_violation=evidence.on_violation,
+            on_violation=(lambda result: report(judged(result))) if report else None,
         )
-        return plain_result(found)
+        return judged(plain_result(found))
