@@ -161,6 +161,8 @@ OBJECT_PROMISES: Mapping[str, str] = {
 
 IDLE = "idle"
 """A figure that is true if a check had nothing to judge."""
+UNJUDGED = "unjudged"
+"""A figure that says what a check saw but could not judge. It makes the run inconclusive."""
 REMARK = "remark"
 """A figure with a sentence that the verdict shows, although it is about no violation."""
 

@@ -286,8 +286,9 @@ async def conduct(
                 outages = Outages(plan, [*injector.records.values()], starvation, exit_ns)
                 recording.outages = await style.compute(outages.result, expected)
             limit_s, since_ns = plan.spec.recovery_timeout_s, journal.now()
-            recording.liveness = await recover(injector, limit_s, exits.expected())
-            if await _can_be_read(injector, recording.liveness, style):
+            recovered = await recover(injector, limit_s, exits.expected())
+            recording.liveness = starvation.unless_starved(recovered, since_ns, journal.now())
+            if await _can_be_read(injector, recovered, style):
                 await _final_reads(run, cluster, journal)
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
                     again = ServesAgain(

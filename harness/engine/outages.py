@@ -15,8 +15,8 @@ from harness.core.service import Outage, Service, called_node
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value
-from harness.core.verdict import IDLE, REMARK, Anomaly, CheckResult, Verdict
-from harness.engine.starvation import Starvation
+from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.engine.starvation import OVERLOADED, Starvation
 
 OUTAGES = "outages"
 NOTABLE_NS = SECOND
@@ -59,6 +59,11 @@ class Outages:
             if limit and self._is_certain(outage, service):
                 anomaly = _anomaly(outage, limit)
                 return CheckResult(OUTAGES, Verdict.INVALID, anomaly.sentence, (anomaly,), figures)
+        for outage, service in found:
+            if self._exceeded(outage, Starvation()) and (why := self._doubt(outage, service)):
+                words = f"{outage}, but {why}"
+                figures |= {IDLE: True, UNJUDGED: words}
+                return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
         if not services:
             return CheckResult(OUTAGES, Verdict.VALID, "no read or write", figures={IDLE: True})
         if longest is None or longest.length_ns < NOTABLE_NS:
@@ -66,10 +71,6 @@ class Outages:
             return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
         words = f"{longest}{self._circumstances(longest)}"
         figures[REMARK] = f"The longest outage: {words}."
-        if self._exceeded(longest, Starvation()):
-            figures[IDLE] = True
-            words = f"the run does not show that the system caused this: {words}"
-            return CheckResult(OUTAGES, Verdict.VALID, words, figures=figures)
         return CheckResult(OUTAGES, Verdict.VALID, f"within the limits; {words}", figures=figures)
 
     def _spans(self) -> Iterator[tuple[int, int, FaultRecord]]:
@@ -112,6 +113,12 @@ class Outages:
             or {*map(called_node, outage.calls)} >= {*self.plan.nodes}
             or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
         )
+
+    def _doubt(self, outage: Outage, service: Service) -> str:
+        """Why an outage that exceeds its limit is not proven. Empty if it is no sign of a flaw."""
+        if self._is_certain(outage, service):
+            return f"{OVERLOADED}. Repeat the run on a less busy machine"
+        return "" if outage.node else "conflicts or a node without clients may explain this"
 
     def _circumstances(self, outage: Outage) -> str:
         since, until = outage.since, outage.until

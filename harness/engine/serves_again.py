@@ -20,10 +20,11 @@ from harness.core.protocols import Workload
 from harness.core.run import RunRecord
 from harness.core.service import LEAST_CALLS, Service, services
 from harness.core.units import SECOND, show_ms
-from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.clients import MakeClient, perform
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.outages import OUTAGES
 from harness.engine.recovery import LIVENESS
 from harness.engine.scripts import Scripted
 from harness.engine.starvation import Starvation
@@ -118,8 +119,6 @@ class ServesAgain:
         now, processes = self.injector.journal.now(), self.injector.cluster.processes
         words = f"{show_ms(now - self.since_ns)} after the load, {problem}"
         excuse = await processes.disturbance() if isinstance(processes, Supervised) else None
-        if self.starvation.excused_ns(self.since_ns, now) > now - self.since_ns:
-            excuse = "this machine was overloaded"
         figures = {TRIED: self._tried}
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"{words}, but {excuse}", (), figures)
@@ -131,14 +130,18 @@ class ServesAgain:
             nodes=(*errors,),
             unserved=kind,
         )
-        return CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,), figures)
+        result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,), figures)
+        return self.starvation.unless_starved(result, self.since_ns, now)
 
 
 def in_hindsight(result: CheckResult, record: RunRecord) -> CheckResult:
     """Withdraws a stored pass of ``liveness`` if a long outage never ended and was not tried again.
 
     This is no violation, because the system did not get the whole time for its recovery.
+    Likewise withdraws a stored pass of ``outages`` that had left an outage unjudged.
     """
+    if result.checker == OUTAGES and result.word == IDLE and result.figures.get("longest_ms"):
+        return replace(result, figures={UNJUDGED: result.reason, **result.figures})
     passed = result.checker == LIVENESS and result.verdict is Verdict.VALID
     if not passed or TRIED in result.figures or not record.plan or record.plan.runtime == "sim":
         return result

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from harness.core.findings import NO_PROGRESS_AFTER_THE_HEAL
 from harness.core.units import MILLISECOND, SECOND
+from harness.core.verdict import CheckResult, Verdict
 from harness.engine.journal import Journal
 
 TICK_NS = 250 * MILLISECOND
@@ -16,6 +18,7 @@ LATE_NS = 250 * MILLISECOND
 BLOCKED_SHARE = 0.8
 """The share of the time in which tasks may wait for the disk or for memory."""
 TASKS_PER_CORE = 8
+OVERLOADED = "this machine was overloaded"
 
 
 @dataclass(slots=True)
@@ -44,6 +47,14 @@ class Starvation:
         Starved time counts twice, because a system also needs time to recover from it.
         """
         return 2 * sum(max(0, min(end, until) - max(start, since)) for start, end in self.periods)
+
+    def unless_starved(self, liveness: CheckResult, since: int, until: int) -> CheckResult:
+        """Withdraws the finding that a cluster did not recover, if the host was mostly starved."""
+        kinds = {anomaly.kind for anomaly in liveness.anomalies}
+        if kinds != {NO_PROGRESS_AFTER_THE_HEAL} or self.excused_ns(since, until) <= until - since:
+            return liveness
+        words = f"{liveness.reason}, but {OVERLOADED}"
+        return replace(liveness, verdict=Verdict.UNKNOWN, reason=words, anomalies=())
 
 
 def _blocked_ns() -> int:

@@ -32,6 +32,9 @@ while there is no leader.
 MAX_OPTIONAL_SHARE = 0.25
 """The same for faults that ``all`` has chosen without knowing the system. Reports name them."""
 
+MIN_OF_ALL, SHORT_LOAD_S = 3, 20
+"""With fewer faults, ``all`` is inconclusive. A load of at most this length needs one less."""
+
 MIN_OK_SHARE = 0.02
 """If a smaller share of the operations succeeds during faults, the run is inconclusive."""
 
@@ -105,6 +108,13 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     seen = {fault.kind for fault in faults}
     if spec.optional and not faults:
         yield "no fault was injected, because the load was too short"
+    elif spec.optional and record.plan and record.plan.follows and record.plan.adapts:
+        least = MIN_OF_ALL if spec.time_limit_s > SHORT_LOAD_S else MIN_OF_ALL - 1
+        if len(faults) < least:
+            yield (
+                f"--nemesis all had time for only {counted(len(faults), 'fault')}, fewer than "
+                f"{least}. Raise --time-limit"
+            )
     for name in asked:
         if name.partition(":")[0] not in seen:
             yield f"no {name} fault was injected, because the load was too short"

@@ -26,6 +26,7 @@ from harness.core.verdict import (
     LEVELS,
     LINEARIZABLE,
     UNEXPLAINED_EXITS,
+    UNJUDGED,
     CheckResult,
     ExitCode,
     Verdict,
@@ -64,6 +65,8 @@ def _outcome(
     record: RunRecord, results: Sequence[CheckResult], trouble: BaseException | None
 ) -> Ending:
     found = adequacy(record)
+    unjudged = (str(result.figures[UNJUDGED]) for result in results if UNJUDGED in result.figures)
+    found = replace(found, reasons=(*found.reasons, *unjudged))
     name = record.plan.spec.subject(record.plan.spec.target) if record.plan else "The system"
     bad = [result for result in results if result.verdict is Verdict.INVALID]
     if bad:

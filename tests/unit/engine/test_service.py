@@ -13,14 +13,17 @@ import pytest
 
 from harness.checker.checks.eventual import EventualCheck
 from harness.core import findings
+from harness.core.errors import NodeFailure
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.operations import MISMATCH, OR_PEER, Completion, History, Outcome
+from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
-from harness.core.verdict import IDLE, REMARK, CheckResult, Verdict
+from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
 from harness.engine import PreparedRun, conduct, starvation
 from harness.engine.serves_again import in_hindsight
+from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
 from tests import fakes
 from tests.unit.check.make import record
@@ -100,6 +103,7 @@ def run(store, fault=None, seconds=(4, 6), who="one", **options):
     return SimpleNamespace(
         liveness=done.liveness,
         outages=done.outages,
+        results=done.results,
         operations=sorted(operations, key=lambda it: it.index),
         faults=[it.record for it in events if hasattr(it, "record")][-1:],
     )
@@ -176,6 +180,43 @@ def test_a_starved_machine_is_not_the_fault_of_the_system(monkeypatch):
     assert (done.outages.word, done.liveness.verdict) == (IDLE, Verdict.UNKNOWN)
 
 
+@pytest.mark.parametrize(
+    ("fails", "outcome"),
+    [
+        (outage, RunOutcome.INCONCLUSIVE),
+        (lambda node, _, s: node == "n2" and 5 < s < 19, RunOutcome.INCONCLUSIVE),
+        (lambda _node, _, s: 5 < s < 9, RunOutcome.PASSED),
+    ],
+)
+def test_a_long_outage_on_a_starved_machine_does_not_pass(monkeypatch, fails, outcome):
+    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    done = run(Store(fails))
+    assert ending(replace(record(done.operations), plan=None), done.results).outcome is outcome
+
+
+def test_a_longer_outage_during_a_fault_does_not_hide_an_unjudged_one(monkeypatch):
+    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    store = Store(lambda _node, _, s: 2 < s < 14 or 16 < s < 32)
+    assert UNJUDGED in run(store, "kill", (16, 32), time_limit_s=34).outages.figures
+
+
+def test_a_stored_pass_with_an_unjudged_outage_is_withdrawn():
+    stored = CheckResult("outages", Verdict.VALID, "", figures={IDLE: True, "longest_ms": 14_000})
+    assert UNJUDGED in in_hindsight(stored, record([])).figures
+
+
+@pytest.mark.parametrize(("tasks", "verdict"), [(0, Verdict.INVALID), (10**6, Verdict.UNKNOWN)])
+def test_a_cluster_that_is_not_ready_again_needs_a_calm_machine(monkeypatch, tasks, verdict):
+    class Unready(Store):
+        async def await_ready(self, cluster, timeout_s):
+            if self.data:
+                await asyncio.sleep(timeout_s)
+                raise NodeFailure("no leader")
+
+    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: tasks)
+    assert run(Unready(), time_limit_s=2).liveness.verdict is verdict
+
+
 @pytest.mark.parametrize(("until_s", "verdict"), [(99, Verdict.UNKNOWN), (20, Verdict.VALID)])
 def test_a_stored_pass_is_withdrawn_if_writes_never_came_back(until_s, verdict):
     done = run(Store(lambda node, writes, s: writes and node == "n2" and 5 < s < until_s), "kill")
@@ -209,3 +250,50 @@ def test_replicas_get_the_time_of_a_recovery_to_agree(until_s, verdict):
     done = run(Lagging(), promise="eventual", time_limit_s=3)
     evidence = Evidence(History(done.operations), NODES)
     assert EventualCheck().check(evidence, Limits()).verdict is verdict
+
+
+class Backlog(Store):
+    """All nodes share one database. A worker applies one write per second, up to ``most``."""
+
+    def __init__(self, most):
+        super().__init__()
+        self.most, self.writes = most, []
+
+    def apply(self, node, call):
+        if call.f != "read":
+            return self.writes.append(call)
+        applied = self.writes[: min(self.most, int(asyncio.get_running_loop().time()))]
+        values = [write.value for write in applied if write.key == call.key]
+        kinds = {write.f for write in self.writes}
+        if "increment" in kinds:
+            return sum(values)
+        return tuple(dict.fromkeys(values)) if "add" in kinds else [None, *values][-1]
+
+    def client(self, cluster, node, process):
+        async def answer(call):
+            await asyncio.sleep(0.01)
+            if call.f == "cas":
+                return Completion(REFUSES, error="not supported")
+            return Completion(Outcome.OK, self.apply(node, call))
+
+        return ScriptedClient(answer)
+
+
+@pytest.mark.parametrize(
+    ("most", "limit_s", "verdict"),
+    [(999, 200, Verdict.VALID), (999, 8, Verdict.UNKNOWN), (20, 60, Verdict.INVALID)],
+)
+@pytest.mark.parametrize(
+    ("workload", "promise"),
+    [
+        ("set", "eventual"),
+        ("counter", "eventual"),
+        ("register", "eventual"),
+        ("register", "monotonic-writes"),
+    ],
+)
+def test_a_backlog_is_no_loss_while_it_shrinks(workload, promise, most, limit_s, verdict):
+    options = {"workload": workload, "promise": promise, "recovery_timeout_s": limit_s}
+    done = run(Backlog(most), time_limit_s=5, **options)
+    evidence = Evidence(History(done.operations), NODES, model="cas-register")
+    assert plugins.checker(promise).check(evidence, Limits()).verdict is verdict
