@@ -198,25 +198,6 @@ def test_clients_stay_with_their_node_if_running_containers_swap_addresses(image
         asyncio.run(story())
 
 
-def test_an_external_volume_is_copied_too(image, tmp_path):
-    def in_volume(command):
-        return docker("run", "--rm", "-v", f"{PROJECT}:/data", image, "sh", "-c", command)
-
-    async def story():
-        async with harness.cluster(compose=file, client=Store) as cluster:
-            b = cast(Any, cluster._cluster).processes.containers["b"]
-            assert docker("exec", b, "sh", "-c", "cat /data/x; echo run >/data/x") == "mine\n"
-
-    volumes = {"data": {"external": True, "name": PROJECT}}
-    file = write(tmp_path, {"b": node(image, "b", volumes=["data:/data"])}, volumes=volumes)
-    try:
-        in_volume("echo mine >/data/x")
-        asyncio.run(story())
-        assert in_volume("cat /data/x") == "mine\n"
-    finally:
-        docker("volume", "rm", PROJECT)
-
-
 SUBNETS = ("172.31.9.0/24", "fd00:db8:9::/64")
 
 

@@ -43,7 +43,7 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
     """Copies a folder or a file with its owners and permissions, and returns what it did.
 
     Args:
-        source: the original. None if it does not exist.
+        source: the original. None if it does not exist, or was copied as a part of its folder.
         moves: old and new subnets. Their addresses are replaced in small text files.
         written: whether a container may write to it. If not, it is copied only if addresses in it
             have to be replaced.
@@ -51,11 +51,19 @@ def copy(source: Path | None, to: Path, moves: Mapping[str, str], *, written: bo
     Returns:
         ``copied``, ``missing`` or ``too large`` if ``to`` takes the place of the original. In the
         last two cases it is empty. ``kept`` if the original can be used.
+
+    Raises:
+        Refused: ``to`` is behind a copied symbolic link, which might lead back to the user's files.
     """
-    to.parent.mkdir(parents=True, exist_ok=True)
     if source is None:
-        to.mkdir(exist_ok=True)
+        for link in filter(Path.is_symlink, (to, *to.parents)):
+            raise Refused(f"a bind mount uses the symbolic link {link.name}. Mount its target.")
+        if not to.exists():
+            to.mkdir(parents=True)
         return "missing"
+    if source.exists() and not (source.is_dir() or source.is_file()):
+        return "kept"  # A socket or a device that only the engine's host has.
+    to.parent.mkdir(parents=True, exist_ok=True)
     entries, size = [], 0
     for path, status in _walk(source):
         entries.append((path, status))

@@ -7,10 +7,11 @@ the originals have on the host. So services that share a folder, or a part of it
 from __future__ import annotations
 
 import os
+import posixpath
 import stat
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from harness.agent.disk.copies import MAX_BYTES, MAX_FILES
@@ -19,6 +20,8 @@ from harness.runtime.transport import Agent
 
 COPIES = "/copies"
 """The folder in which the agent sees the volume with the copies."""
+VOLUMES = Path("/.user-volumes")
+"""The paths that stand for the user's volumes are in this folder."""
 COPY_S = 600.0
 PATH_STARTS = ("/", ".", "~")
 """The first characters that distinguish a path from the name of a volume."""
@@ -36,34 +39,20 @@ class Source:
     """The path at which the agent sees it."""
 
 
-def bind_external_volumes(file: File, path_of: Callable[[str], str]) -> None:
-    """Turns the external volumes that a service may write to into bind mounts of their folders.
-
-    ``path_of`` returns the folder of a volume, or an empty text if it has none.
-    """
-    entries = [it for service in file["services"].values() for it in service.get("volumes") or ()]
-    written = {source for source, writable in map(parsed, entries) if writable}
-    for key, volume in (file.get("volumes") or {}).items():
-        if key in written and (external := (volume or {}).get("external")):
-            name = external["name"] if isinstance(external, Mapping) else volume.get("name", key)
-            path = path_of(name)
-            if path and _mode(Path(path)) is not None:
-                file["volumes"][key] = {
-                    "driver_opts": {"type": "none", "o": "bind", "device": path}
-                }
-
-
-def sources(file: File, folder: Path) -> list[Source]:
+def sources(
+    file: File, folder: Path, engine_has: Callable[[Path], bool] = lambda _: False
+) -> list[Source]:
     """Everything that the services mount, except devices, sockets and the kernel's folders.
 
-    A folder comes before its content. ``folder`` is that of the Compose file.
+    A folder comes before its content. ``folder`` is that of the Compose file. ``engine_has`` is
+    asked about the paths that this process does not see, as in a container.
     """
     written: dict[Path, bool] = {}
     for _, _, path, writable in _mounts(file, folder):
         written[path] = written.get(path, False) or writable
     paths = sorted(it for it in written if not belongs_to_system(it))
     return [
-        Source(path, _mode(path) is not None, written[path], f"/originals/{number}")
+        Source(path, bool(_mode(path)) or engine_has(path), written[path], f"/originals/{number}")
         for number, path in enumerate(paths)
     ]
 
@@ -75,19 +64,18 @@ async def copy(agent: Agent, found: list[Source], moves: Mapping[str, str]) -> d
     """
     done: dict[Path, str] = {}
     for source in found:
-        if any(done.get(it) in ("copied", "missing") for it in source.path.parents):
-            done[source.path] = "part"
-        elif source.written or moves or not source.exists:
+        is_part = any(done.get(parent) in ("copied", "missing") for parent in source.path.parents)
+        if is_part or source.written or moves or not source.exists:
             answer = await agent.request(
                 "copy",
                 COPY_S,
-                source=source.seen_at if source.exists else None,
+                source=source.seen_at if source.exists and not is_part else None,
                 to=f"{COPIES}/{_relative(source.path)}",
                 moves=moves,
                 written=source.written,
             )
             if answer["done"] != "kept":
-                done[source.path] = answer["done"]
+                done[source.path] = "part" if is_part else answer["done"]
     return done
 
 
@@ -109,13 +97,17 @@ def describe(done: Mapping[Path, str], folder: Path) -> str:
         "too large": f"empty folders for {{}} (more than {MAX_BYTES >> 30} GiB or {MAX_FILES:,} "
         "files; mount with :ro what is only read)",
     }
+
+    def name_of(path: Path) -> str:
+        if VOLUMES in path.parents:
+            return path.name
+        return f"./{path.relative_to(folder)}" if folder in path.parents else str(path)
+
     parts = []
     for how, text in texts.items():
-        paths = [path for path, it in done.items() if it == how]
-        names = [f"./{it.relative_to(folder)}" if folder in it.parents else str(it) for it in paths]
-        if names:
+        if names := [name_of(path) for path in done if done[path] == how]:
             parts.append(text.format(" ".join(names)))
-    return f"your bind mounts are not changed: the run uses {'; '.join(parts)}"
+    return f"your volumes and folders are not changed: the run uses {'; '.join(parts)}"
 
 
 def _mounts(file: File, folder: Path) -> Iterator[tuple[Any, int | str, Path, bool]]:
@@ -156,6 +148,17 @@ def parsed(entry: Any) -> tuple[str, bool]:
         return entry.get("source") or "", not entry.get("read_only")
     source, *others = entry.split(":")
     return source if others else "", "ro" not in ",".join(others[1:]).split(",")
+
+
+def target_of(entry: Any) -> PurePosixPath:
+    """The path in the container of an entry of ``volumes``."""
+    text = entry["target"] if isinstance(entry, Mapping) else entry.split(":")[:2][-1]
+    return container_path(text.replace("$$", "$"))
+
+
+def container_path(text: str) -> PurePosixPath:
+    """A path in a container in its normal form."""
+    return PurePosixPath(posixpath.normpath("/" + text.lstrip("/")))
 
 
 def _relative(path: Path) -> str:

@@ -20,6 +20,7 @@ from harness.runtime.docker import (
     compose_data,
     data_folders,
     subnets,
+    user_volumes,
 )
 from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
 from harness.runtime.docker.compose_nodes import is_active, sentinels
@@ -29,6 +30,7 @@ from harness.runtime.docker.external import ExternalProvisioner, log_of
 from harness.runtime.docker.owner import RUN
 
 _POLL_S = 0.1
+_TMPFS = {"type": "tmpfs", "device": "tmpfs"}
 
 
 def find_data(
@@ -36,7 +38,7 @@ def find_data(
 ) -> Choice:
     """Chooses the data folders, with the images and external volumes that the engine has now."""
     folder = Path(containers.compose).resolve().parent
-    bind_mounts.bind_external_volumes(file, engine.volume_path)
+    user_volumes.as_bind_mounts(file, engine)
     return data_folders.choose(file, folder, nodes, containers.data, engine.image_volumes)
 
 
@@ -63,10 +65,13 @@ class ComposeProvisioner(ExternalProvisioner):
             changes = ", ".join(f"{new} instead of {old}" for old, new in moves.items())
             self.say(f"subnets of the file are in use, so the run uses {changes}")
         file = compose.with_moved_subnets(file, moves)
+        volumes = await self._user_volumes(file)
         active = [name for name, it in file["services"].items() if is_active(it)]
         await self._provide_images(file, active)
         choice = await self._choose_data(file)
-        copies, data = await self._start_agent_and_copy(file, moves, keeps_data=bool(choice))
+        copies, data = await self._start_agent_and_copy(
+            file, volumes, moves, keeps_data=bool(choice)
+        )
         self.ports = compose.published_ports(file)
         # Clients in the host's network would reach the program that has the port now.
         used = listening_ports() if self.has_client_network else ()
@@ -107,22 +112,47 @@ class ComposeProvisioner(ExternalProvisioner):
         self.say(choice.describe())
         return choice
 
+    async def _user_volumes(self, file: compose.File) -> dict[Path, str]:
+        """Replaces the user's volumes in ``file`` by paths. Returns path → volume to copy."""
+        names = {}
+        found = await self.calls(user_volumes.as_bind_mounts, file, self.engine)
+        for path, volume in found.items():
+            names[path] = volume.name
+            if volume.options:
+                await self._volume(role := f"original-{volume.name}", volume.options)
+                names[path] = self.name(role)
+        return names
+
     async def _start_agent_and_copy(
-        self, file: compose.File, moves: Mapping[str, str], *, keeps_data: bool
+        self,
+        file: compose.File,
+        volumes: Mapping[Path, str],
+        moves: Mapping[str, str],
+        *,
+        keeps_data: bool,
     ) -> tuple[str, str]:
         """Starts the agent, and replaces the bind mounts in ``file`` by copies.
 
         Returns the host's paths of the volumes for the copies and for the data, if they are needed.
         """
         folder = (await self.calls(Path(self.external.compose).resolve)).parent
-        await self.calls(bind_mounts.bind_external_volumes, file, self.engine.volume_path)
-        found, has_disks = bind_mounts.sources(file, folder), self.request.disks
+
+        def engine_has(path: Path) -> bool:
+            labels = self.labels("probe")
+            return path in volumes or self.engine.has_path(str(path), self.image, labels)
+
+        found = await self.calls(bind_mounts.sources, file, folder, engine_has)
+        has_disks = self.request.disks
         copies = await self._volume("copies") if found or keeps_data else ""
-        data = await self._volume("data", tmpfs=has_disks) if keeps_data else ""
+        data = await self._volume("data", _TMPFS if has_disks else None) if keeps_data else ""
         agent = await self.start_agent(
             disks=has_disks,
             mounts=[(copies, bind_mounts.COPIES)] if copies else (),
-            readable=[(str(it.path), it.seen_at) for it in found if it.exists],
+            readable=[
+                (volumes.get(source.path, str(source.path)), source.seen_at)
+                for source in found
+                if source.exists
+            ],
             # Only a bind mount can be shared, but only a volume makes the engine mount the tmpfs.
             volumes=[(self.name("data"), "/tmpfs" if has_disks else DATA)] if data else (),
             shared=[(data, DATA)] if has_disks else (),
@@ -133,9 +163,9 @@ class ComposeProvisioner(ExternalProvisioner):
             self.say(bind_mounts.describe(done, folder))
         return copies, data
 
-    async def _volume(self, role: str, *, tmpfs: bool = False) -> str:
+    async def _volume(self, role: str, options: Mapping[str, str] | None = None) -> str:
         create = self.engine.create_volume
-        return await self.calls(create, self.name(role), self.labels(role), tmpfs=tmpfs)
+        return await self.calls(create, self.name(role), self.labels(role), options)
 
     async def _provide_data(self, choice: Choice, copies: str, data: str) -> list[str]:
         """Fills the data folders, and lets the file mount them. Returns the services that ran."""

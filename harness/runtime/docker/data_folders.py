@@ -7,7 +7,6 @@ it, at different paths.
 
 from __future__ import annotations
 
-import posixpath
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,6 +16,7 @@ from typing import Any
 
 from harness.core.errors import UsageError, unknown
 from harness.runtime.docker import bind_mounts
+from harness.runtime.docker.bind_mounts import container_path, target_of
 from harness.runtime.docker.compose import File, image_of
 
 _NAMED, _PRIVATE = PurePosixPath("/.volumes"), PurePosixPath("/.services")
@@ -151,7 +151,7 @@ def redirected(file: File, choice: Choice, place_of: Callable[[Mount], str]) -> 
                     binds[it.service][target] = place, True
     services = dict(file["services"])
     for name, new in binds.items():
-        entries = [it for it in services[name].get("volumes") or () if _target(it) not in new]
+        entries = [it for it in services[name].get("volumes") or () if target_of(it) not in new]
         # With the short syntax, the engine creates a source that is missing.
         entries += [
             f"{source}:{target}:{'rw' if writable else 'ro'}".replace("$", "$$")
@@ -165,7 +165,7 @@ def _wanted(named: Sequence[str], nodes: Sequence[str]) -> dict[str, set[PurePos
     wanted: dict[str, set[PurePosixPath]] = {node: set() for node in nodes}
     for text in named:
         node, _, path = text.rpartition(":")
-        if not path.startswith("/") or not _path(path).name:
+        if not path.startswith("/") or not container_path(path).name:
             raise UsageError(
                 f"--data {text} is not a folder in a container. Pass an absolute path below /, "
                 f"such as /var/lib/db or {nodes[0]}:/var/lib/db."
@@ -173,7 +173,7 @@ def _wanted(named: Sequence[str], nodes: Sequence[str]) -> dict[str, set[PurePos
         if node and node not in nodes:
             raise unknown("node", node, nodes)
         for name in [node] if node else nodes:
-            wanted[name].add(_path(path))
+            wanted[name].add(container_path(path))
     return wanted
 
 
@@ -207,7 +207,7 @@ def _mounts(
 ) -> list[Mount]:
     """The mounts of a service. The later ones in this function replace the earlier ones."""
     service = file["services"][name]
-    found = [_private(name, _path(it)) for it in volumes_of(image_of(file, name))]
+    found = [_private(name, container_path(it)) for it in volumes_of(image_of(file, name))]
     for entry in service.get("volumes_from") or ():
         other, _, mode = entry.removeprefix("service:").partition(":")
         if other in file["services"]:
@@ -219,7 +219,9 @@ def _mounts(
     found += [_mount(file, folder, name, it) for it in service.get("volumes") or ()]
     tmpfs = service.get("tmpfs") or ()
     for entry in [tmpfs] if isinstance(tmpfs, str) else tmpfs:
-        found.append(replace(_private(name, _path(entry.partition(":")[0])), unfit=IN_MEMORY))
+        found.append(
+            replace(_private(name, container_path(entry.partition(":")[0])), unfit=IN_MEMORY)
+        )
     return [*{it.target: it for it in found}.values()]
 
 
@@ -232,7 +234,7 @@ def _mount(file: File, folder: Path, service: str, entry: Any) -> Mount:
         kind = "bind" if source.startswith(bind_mounts.PATH_STARTS) else "volume"
         options = dict.fromkeys(",".join(entry.split(":")[2:]).split(","), True)
     from_image = kind == "volume" and not (options.get("nocopy") or options.get("subpath"))
-    mount = replace(_private(service, _target(entry)), writable=writable, from_image=from_image)
+    mount = replace(_private(service, target_of(entry)), writable=writable, from_image=from_image)
     if kind == "bind":
         return _on_host(mount, bind_mounts.resolved(source, folder))
     if kind != "volume":
@@ -263,12 +265,3 @@ def _on_host(mount: Mount, path: Path) -> Mount:
 def _private(service: str, target: PurePosixPath) -> Mount:
     # The path becomes one name, because nested volumes do not contain each other.
     return Mount(service, target, _PRIVATE / service / str(target).replace("/", "%"))
-
-
-def _target(entry: Any) -> PurePosixPath:
-    text = entry["target"] if isinstance(entry, Mapping) else entry.split(":")[:2][-1]
-    return _path(text.replace("$$", "$"))
-
-
-def _path(text: str) -> PurePosixPath:
-    return PurePosixPath(posixpath.normpath("/" + text.lstrip("/")))

@@ -62,7 +62,7 @@ class ContainerSpec:
     network: str | None = None
     address: str | None = None
     readable: tuple[tuple[str, str], ...] = ()
-    """Like ``mounts``, but the container can only read them."""
+    """Like ``mounts``, but the container can only read them. A volume is given by its name."""
     publish: tuple[int, ...] = ()
     capabilities: tuple[str, ...] = ()
     security: tuple[str, ...] = ()
@@ -391,18 +391,37 @@ class Engine:
                 found.append(self.inspect(item["Id"]))
         return found
 
-    def volume_path(self, name: str) -> str:
-        """The folder of a volume on the engine's host. Empty if it is not a plain folder there."""
+    def volume_settings(self, name: str) -> dict[str, Any]:
+        """A volume's ``driver_opts`` as in a Compose file, if its driver is ``local``."""
         with _errors_named(f"inspecting volume {name}"):
             found = self._api.inspect_volume(name)
-        options = found.get("Options") or {}
-        if found.get("Driver") != "local" or (options and "bind" not in options.get("o", "")):
-            return ""
-        return str(options.get("device") or found["Mountpoint"])
+        return {"driver_opts": found.get("Options")} if found.get("Driver") == "local" else {}
 
-    def create_volume(self, name: str, labels: Mapping[str, str], *, tmpfs: bool = False) -> str:
-        """Creates an empty volume, and returns its path on the engine's host."""
-        options = {"type": "tmpfs", "device": "tmpfs"} if tmpfs else None
+    def mounts_of(self, container: str) -> list[tuple[str, str, bool]]:
+        """A container's mounts, as (volume's name or host's path, path inside, writable)."""
+        with _errors_named(f"inspecting container {container}"):
+            mounts = self._api.inspect_container(container)["Mounts"]
+        return [
+            (mount.get("Name") or mount["Source"], mount["Destination"], mount["RW"])
+            for mount in mounts
+            if mount["Type"] in ("volume", "bind")
+        ]
+
+    def has_path(self, path: str, image: str, labels: Mapping[str, str]) -> bool:
+        """Whether a path exists on the engine's host. No program of the image runs."""
+        probe = ContainerSpec("", image, ("-",), labels, readable=((path, "/probe"),))
+        try:
+            self.remove(self.create(probe))
+        except EngineFailure as error:
+            if not error.status:
+                raise
+            return False
+        return True
+
+    def create_volume(
+        self, name: str, labels: Mapping[str, str], options: Mapping[str, str] | None = None
+    ) -> str:
+        """Creates a volume of the driver ``local``, and returns its path on the engine's host."""
         with _errors_named(f"creating volume {name}"):
             made = self._api.create_volume(name, driver_opts=options, labels=dict(labels))
         return str(made["Mountpoint"])
@@ -533,7 +552,12 @@ class Engine:
                 auto_remove=True,
                 mounts=[
                     *(Mount(inside, outside, "bind") for outside, inside in spec.mounts),
-                    *(Mount(to, it, "bind", read_only=True) for it, to in spec.readable),
+                    *(
+                        Mount(to, source, "bind", read_only=True)
+                        if source.startswith("/")
+                        else Mount(to, source, read_only=True, no_copy=True)
+                        for source, to in spec.readable
+                    ),
                     *(Mount(to, name) for name, to in spec.volumes),
                     *(Mount(to, it, "bind", propagation="rshared") for it, to in spec.shared),
                 ],
@@ -593,15 +617,20 @@ class Engine:
         env: Mapping[str, str],
         user: str,
         workdir: str,
-    ) -> int:
-        """Starts a process in a container and returns its pid on the host, or 0 if it has ended
-        already."""
+    ) -> str:
+        """Starts a process in a container. Returns the ID for :meth:`exit_code_of`."""
         with _errors_named(f"starting {argv[0]} in a container"):
             created = self._api.exec_create(
                 container, list(argv), environment=dict(env), user=user, workdir=workdir
             )
             self._api.exec_start(created["Id"], detach=True)
-            return int(self._api.exec_inspect(created["Id"])["Pid"] or 0)
+        return str(created["Id"])
+
+    def exit_code_of(self, execution: str) -> int | None:
+        """The exit code of a process of :meth:`execute`. None until the engine knows it."""
+        with _errors_named("inspecting a process in a container"):
+            found = self._api.exec_inspect(execution)
+        return None if found["Running"] else found["ExitCode"]
 
     def remove(self, id_: str, kind: str = "container") -> None:
         """Removes a container (which ends it), a volume or a network by its id. Does nothing if it
