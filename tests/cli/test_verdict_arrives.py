@@ -215,7 +215,7 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
         guided = next(filter(None, GuidedSearch(given, 1, system)))
         for chosen in (guided, with_enough_nodes(swarm(given, system), spec.nodes)):
             workloads.add(prepare(chosen).workload.name)
-    assert len(workloads) > 1
+    assert (len(workloads) == 1) == ("workload" in options)
 
 
 def test_no_time_to_recover_is_not_blamed_on_the_system(tmp_path: Path) -> None:

@@ -21,7 +21,8 @@ from harness.reports.words import counted
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch, before, last_branch_ms
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.search.swarm import swarm, with_enough_nodes
+from harness.runs.search.repertoire import unless_given
+from harness.runs.search.swarm import fitting_sizes, swarm, with_enough_nodes
 from harness.suites.campaign import RunSummary, State
 
 FIRST_RUNS = 8
@@ -165,7 +166,7 @@ class GuidedSearch:
         spec = replace(self._spec, seed=next(self._seeds))
         rng = derive(spec.seed, "guided/transactions")
         if self._transactions and rng.random() < TRANSACTIONS_SHARE:
-            spec = replace(spec, workload=rng.choice(self._transactions))
+            spec = unless_given(spec, workload=rng.choice(self._transactions))
         return swarm(spec, self._system)
 
     def _new(self) -> RunSpec:
@@ -173,12 +174,15 @@ class GuidedSearch:
         rng, drawn, weights = self._rng, self._drawn(), self._weights
         # The nemeses take turns, so that even a short search has them all.
         turns = sorted(weights, key=lambda it: (self._tried[it] / weights[it], rng.random()))
-        spec = replace(
+        spec = unless_given(
             drawn,
-            nodes=drawn.nodes if drawn.names else rng.choice((3, 3, 3, 4, 5)),
+            nodes=rng.choice(fitting_sizes((3, 3, 3, 4, 5), drawn, self._system)),
             rate=rng.choice((20.0, 50.0, 50.0, 100.0)),
             election_timeout_ms=rng.choice(((100, 150), (100, 300))),
             intensity="brutal",
+        )
+        spec = replace(
+            spec,
             nemeses=tuple(sorted(turns[: rng.choice(NEMESES)])),
             options=(*drawn.options, *(it for it in self._small if rng.random() < SMALL_SHARE)),
         )

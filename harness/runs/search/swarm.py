@@ -6,7 +6,7 @@ hide the effect of another.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,7 +15,15 @@ from harness.core.protocols import HasHarmlessChoices
 from harness.core.rng import derive
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan.schedule import can_plan
-from harness.runs.plan.system import System
+from harness.runs.plan.system import ClientKind, System
+from harness.runs.search.repertoire import (
+    SIZES,
+    STRICTER,
+    fits_client,
+    has_fixed_nodes,
+    stands_alone,
+    unless_given,
+)
 
 NODES = (3, 3, 4, 5, 5, 7)
 CONCURRENCY = (4, 8, 10, 10, 20)
@@ -49,6 +57,15 @@ With all nemeses at once, few operations succeed, and little is tested.
 """
 
 
+def fitting_sizes(wanted: Sequence[int], spec: RunSpec, system: System) -> Sequence[int]:
+    """The numbers of nodes to draw from. The user's own servers get only those of a suite."""
+    if spec.names or has_fixed_nodes(spec, system):
+        return [spec.nodes] * len(wanted)  # The same length keeps the later draws the same.
+    if stands_alone(spec, system):
+        return [1]
+    return [size for size in wanted if size in SIZES or system.client is ClientKind.BUILT_IN]
+
+
 def with_enough_nodes(spec: RunSpec, given: int) -> RunSpec:
     """Returns to the user's number of nodes if a nemesis needs more than were chosen."""
     is_enough = spec.nodes >= given or can_plan(spec, spec.nemeses)
@@ -58,7 +75,7 @@ def with_enough_nodes(spec: RunSpec, given: int) -> RunSpec:
 def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     """Returns a copy of the spec with the faults, workload and settings that its seed chooses.
 
-    The copy has at least one of the given nemeses. Options of the target that the user has set are
+    The copy has at least one of the given nemeses. Other options that the user has set are
     not changed. A workload outside :data:`WORKLOADS` stays, because another one may demand more
     than the system promises. For transactions, the seed chooses the unset ``--txn-*`` options.
 
@@ -67,9 +84,9 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     """
     rng = derive(spec.seed, "swarm")
     # Every value is always drawn, so that one choice cannot change the next.
-    nodes, concurrency = rng.choice(NODES), rng.choice(CONCURRENCY)
+    nodes, concurrency = rng.choice(fitting_sizes(NODES, spec, system)), rng.choice(CONCURRENCY)
     rate, election, workload = rng.choice(RATES), rng.choice(ELECTIONS), rng.choice(WORKLOADS)
-    workload = _workload(spec, workload, system.workloads(spec.promise))
+    workload = _workload(spec, workload, system)
     intensity = rng.choice(INTENSITIES)
     burst = derive(spec.seed, "swarm/burst").choice(BURSTS)
     if derive(spec.seed, "swarm/closed").random() < CLOSED:
@@ -82,24 +99,25 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
         kept, intensity = spec.nemeses, spec.intensity
     options = tuple(_options(spec, system.target))
     if spec.workload in TRANSACTION_MODELS:
-        spec = replace(spec, **_shape(spec))
-    return replace(
-        spec,
-        nodes=spec.nodes if spec.names else nodes,
+        spec = unless_given(spec, **_shape(spec))
+    return unless_given(
+        replace(spec, nemeses=kept, options=(*spec.options, *options)),
+        nodes=nodes,
         concurrency=concurrency,
         rate=rate,
         burst=burst,
         election_timeout_ms=election,
         workload=workload,
-        nemeses=kept,
         intensity=intensity,
-        options=(*spec.options, *options),
     )
 
 
-def _workload(spec: RunSpec, drawn: str, possible: list[str]) -> str:
+def _workload(spec: RunSpec, drawn: str, system: System) -> str:
     if spec.workload not in WORKLOADS:
         return spec.workload
+    possible = [name for name in system.workloads(spec.promise) if fits_client(name, system)]
+    if drawn in STRICTER and drawn not in possible:
+        drawn = STRICTER[drawn][0]
     usual, streams = ([it for it in some if it in possible] for some in (WORKLOADS, STREAMS))
     if streams and (one := derive(spec.seed, "swarm/streams").choice(usual + streams)) in streams:
         return one
@@ -112,7 +130,6 @@ def _shape(spec: RunSpec) -> dict[str, Any]:
     return {
         name: derive(spec.seed, f"swarm/{name}").choice(values)
         for name, values in TRANSACTIONS.items()
-        if name not in spec.given
     }
 
 

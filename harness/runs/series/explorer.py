@@ -18,8 +18,8 @@ from harness.nemesis.ranked import DAMAGE
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
+from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
 from harness.runs.search.swarm import TRANSACTIONS, swarm
-from harness.runs.series.repertoire import WEIGHTS, Repertoire
 from harness.runs.series.themes import QUIET, READS, THEMES, Theme
 from harness.suites.campaign import Combination, RunSummary
 
@@ -28,6 +28,8 @@ LENGTHS = (1, 1, 1, 2, 1, 4)
 FULL_BUDGET_S = 180.0
 """With a smaller budget, runs are shorter."""
 SHORTEST_S = 5.0
+SHORTEST_ALL_S = 15.0
+"""A run of ``all`` is inconclusive unless it has time for several faults."""
 LEVEL_TURNS = (0, 1, 0, 0, 2, 0, 1)
 """Which of the isolation levels the runs of a workload get in turn."""
 ENOUGH = 3
@@ -50,6 +52,7 @@ class Explorer:
         self.spec = replace(spec, seed=0, yes=False)
         self._can = Repertoire(self.spec)
         self._scale = min(1.0, budget_s / FULL_BUDGET_S)
+        self._shortest_all_s = max(SHORTEST_S, min(SHORTEST_ALL_S, budget_s // 2))
         self._worked: set[object] = set()
         self._ended = defaultdict[tuple[str, ...], Counter[ExitCode]](Counter)
         self._is_slow = False
@@ -124,10 +127,11 @@ class Explorer:
             theme = QUIET
         if theme.faults == "all" and can.system.simulated:  # There, all faults come at once.
             theme = replace(theme, faults=None)
+        shortest_s = self._shortest_all_s if theme.faults == "all" else SHORTEST_S
         workload = _workload(theme, workloads, turns)
-        spec = self._unless_given(
+        spec = unless_given(
             replace(self.spec, workload=workload),
-            time_limit_s=float(max(SHORTEST_S, round(theme.seconds * length * self._scale))),
+            time_limit_s=float(max(shortest_s, round(theme.seconds * length * self._scale))),
             intensity="normal" if self._is_slow else theme.intensity,
             rate=theme.rate,
         )
@@ -150,7 +154,7 @@ class Explorer:
         has_failed = any(it[ExitCode.VIOLATION] for faults, it in self._ended.items() if faults)
         is_due = has_failed and spec.nemeses and not turns[theme] % 2
         if is_due and not (can.system.simulated or can.system.refusal("power")):
-            spec = self._unless_given(spec, settled=True)
+            spec = unless_given(spec, settled=True)
         turns.update((workload, theme, (theme, workload)))
         return spec
 
@@ -164,10 +168,7 @@ class Explorer:
         drawn = swarm(replace(spec, seed=seed), system, nemeses=faults)
         names = ("concurrency", *TRANSACTIONS, *(("intensity", "rate") if faults else ()))
         spec = replace(spec, nemeses=drawn.nemeses, options=drawn.options)
-        return self._unless_given(spec, **{it: getattr(drawn, it) for it in names})
-
-    def _unless_given(self, spec: RunSpec, **values: Any) -> RunSpec:
-        return replace(spec, **{key: it for key, it in values.items() if key not in spec.given})
+        return unless_given(spec, **{it: getattr(drawn, it) for it in names})
 
     def _is_possible(self, fault: str, spec: RunSpec) -> bool:
         return fault == "all" or (not self._can.system.refusal(fault) and can_plan(spec, (fault,)))

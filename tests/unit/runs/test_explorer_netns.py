@@ -9,9 +9,9 @@ from harness.cli import main
 from harness.core.outcome import RunOutcome
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
+from harness.runs.search.repertoire import Repertoire
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
-from harness.runs.series.repertoire import Repertoire
 from harness.suites.campaign import RunSummary
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.

@@ -1,4 +1,4 @@
-"""What a suite may choose for a system, and what the user could add to get more."""
+"""What suites and searches may choose for a system, and what the user could add to get more."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
@@ -37,7 +38,24 @@ whether they fit."""
 SIZES = (3, 1, 5)
 
 
-def _fits(workload: str, system: System) -> bool:
+def unless_given(spec: RunSpec, **values: Any) -> RunSpec:
+    """A copy of the spec with these values, except for the options that the user has set."""
+    return replace(spec, **{name: values[name] for name in values if name not in spec.given})
+
+
+def has_fixed_nodes(spec: RunSpec, system: System) -> bool:
+    """Whether the user or the system decides the number of nodes."""
+    is_given = "nodes" in spec.given or len(spec.election_timeout_ms) > 2
+    return is_given or system.finds_nodes or system.servers.outlive_run or spec.is_remote
+
+
+def stands_alone(spec: RunSpec, system: System) -> bool:
+    """Whether several servers would be unrelated, so that their answers must disagree."""
+    is_joined = can_find_peers(spec.server) or hasattr(system.caller, "set_up_cluster")
+    return bool(spec.server) and not (is_joined or has_fixed_nodes(spec, system))
+
+
+def fits_client(workload: str, system: System) -> bool:
     """Whether a client that has the functions of a workload also makes its promise."""
     match system.client:
         case ClientKind.SQL:  # The others need linearizability, which no level promises.
@@ -75,7 +93,7 @@ class Repertoire:
         for name in dict.fromkeys((*WEIGHTS, *plugins.found("workloads"))):
             with suppress(HarnessError):
                 system = System(replace(self.spec, workload=name))
-                if _fits(name, system):
+                if fits_client(name, system):
                     workload = make_workload(system.spec, system.target)
                     system.require_functions(workload)
                     system.checks(workload)
@@ -96,24 +114,16 @@ class Repertoire:
 
     def _sizes(self) -> list[int]:
         spec, system = self.spec, self.system
-        is_given = "nodes" in spec.given or len(spec.election_timeout_ms) > 2
-        if is_given or system.finds_nodes or system.servers.outlive_run or spec.is_remote:
+        if has_fixed_nodes(spec, system):
             return [len(system.with_nodes().node_names)]
         named = tuple(it for it in spec.nemeses if it != "all" and "nemeses" in spec.given)
         enough = [it for it in SIZES if can_plan(replace(spec, nodes=it), named)]
-        return [1] if self._stands_alone() else enough or [spec.nodes]
-
-    def _stands_alone(self) -> bool:
-        """Whether several servers would be strangers, whose answers must disagree."""
-        is_joined = can_find_peers(self.spec.server) or hasattr(
-            self.system.caller, "set_up_cluster"
-        )
-        return bool(self.spec.server) and not is_joined and "nodes" not in self.spec.given
+        return [1] if stands_alone(spec, system) else enough or [spec.nodes]
 
     def hints(self) -> Iterator[str]:
         """Yields what cannot be tested, each with what it needs."""
         system, needs = self.system, defaultdict[str, list[str]](list)
-        if self.sizes == [1] and self._stands_alone():
+        if stands_alone(self.spec, system):
             needs["put {peers:PORT} in the command, or pass --nodes"].append("more nodes")
         if not self.chooses_faults and not system.refusal("kill"):
             needs['set nemesis = "all"'].append("other faults")
