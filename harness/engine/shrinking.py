@@ -312,7 +312,9 @@ def _without_node(plan: Plan, node: str) -> Plan:
         timeouts = tuple(
             time for name, time in zip(plan.nodes, timeouts, strict=True) if name != node
         )
-    spec = replace(spec, nodes=len(left), election_timeout_ms=timeouts)
+    spec = replace(
+        spec, nodes=len(left), names=spec.names[: len(left)], election_timeout_ms=timeouts
+    )
     smaller = replace(plan, spec=spec, nodes=plan.nodes[: len(left)])
     return _replace_parts(smaller, schedule=schedule, clients=clients, final=final)
 

@@ -36,7 +36,7 @@ def plan(faults: int, calls: int, clients: int = 6, nodes: int = 5) -> Plan:
         ),
         final=tuple((node, Call("read", "k")) for node in names),
     )
-    spec = RunSpec(nodes=nodes, concurrency=clients, time_limit_s=30.0)
+    spec = RunSpec(nodes=nodes, names=names, concurrency=clients, time_limit_s=30.0)
     schedule = tuple(step(number, number * 2 + 1, names) for number in range(faults))
     return Plan(spec, "sim", names, schedule, script=script)
 
@@ -58,6 +58,7 @@ def test_only_needed_parts_are_left(faults: set[int], calls: set[int], at_end: b
         assert all(item.thread < len(script.clients) for item in script.calls)
         assert tried_plan.spec.concurrency == len(script.clients)
         assert tried_plan.spec.nodes == len(tried_plan.nodes)
+        assert tried_plan.spec.names == tried_plan.nodes
         here = {item.call.value for item in script.calls}
         if not wanted <= {item.id for item in tried_plan.schedule} or not calls <= here:
             return None
