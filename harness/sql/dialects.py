@@ -340,7 +340,7 @@ TIDB = replace(
         SNAPSHOT_ISOLATION: (MYSQL.levels[REPEATABLE_READ][0], "BEGIN OPTIMISTIC"),
     },
     default_level=SNAPSHOT_ISOLATION,
-    promises={REPEATABLE_READ: SNAPSHOT_ISOLATION},
+    promises={REPEATABLE_READ: READ_COMMITTED},
     locks_leave_snapshot=(REPEATABLE_READ, SNAPSHOT_ISOLATION),
     aborts=("1213", "1205", "9007"),
     variables=("tidb_txn_mode",),

@@ -85,6 +85,11 @@ def test_a_suite_keeps_its_passwords_apart_and_out_of_its_labels(tmp_path):
 @pytest.mark.parametrize(
     ("options", "isolation", "promise"),
     [
+        (
+            {"sql": "tidb://db.invalid/x", "isolation": "repeatable-read"},
+            "repeatable-read",
+            "read-committed",
+        ),
         ({"sql": "tidb://db.invalid/x"}, "snapshot-isolation", "snapshot-isolation"),
         ({"sql": SQLITE}, "serializable", "serializable"),
         ({"sql": POSTGRESQL, "isolation": "repeatable-read"}, None, "snapshot-isolation"),

@@ -7,13 +7,14 @@ from collections.abc import Iterator, Sequence
 
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
+from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
 from harness.core.last_words import panics
 from harness.core.operations import Outcome
 from harness.core.quorum_watch import watch_words
 from harness.core.replicas import difference_words, final_differences
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
-from harness.core.verdict import REMARK, CheckResult, gravest
+from harness.core.verdict import REMARK, CheckResult, Verdict, gravest
 from harness.runs.judge.lost_files import lost_files
 
 MOST_PANICS = 10
@@ -28,11 +29,35 @@ def remarks(record: RunRecord, results: Sequence[CheckResult]) -> tuple[str, ...
         found.append(difference_words(final_differences(record.history.operations, SECOND)))
     if not anomalies and any(it.checker in (INVARIANTS, MODEL) for it in results):
         found += _commonest_failure(record)
+    found += _documented_weakness(record, results)
     logged = [*_panics(record)]
     if len(logged) > MOST_PANICS:
         logged[MOST_PANICS:] = [f"The logs have {len(logged) - MOST_PANICS:,} more such lines."]
     watched = watch_words(record.faults, broken=bool(anomalies))
     return tuple(dict.fromkeys(filter(None, (*watched, *found, *logged))))
+
+
+def _documented_weakness(record: RunRecord, results: Sequence[CheckResult]) -> Iterator[str]:
+    """In MySQL and its relatives, repeatable read is weaker than Adya's level of that name."""
+    spec = record.plan.spec if record.plan else None
+    if not (spec and spec.sql and spec.isolation == REPEATABLE_READ):
+        return
+    from harness.sql.dialects import dialect_of_url  # Most runs start sooner without it.
+
+    dialect = dialect_of_url(spec.sql)
+    if REPEATABLE_READ not in dialect.locks_leave_snapshot:
+        return
+    settings = record.settings.values if record.settings else {}
+    has_snapshots = settings.get("innodb_snapshot_isolation") in ("1", "ON")
+    documented = SNAPSHOT_ISOLATION if has_snapshots else READ_COMMITTED
+    for result in results:
+        levels = result.strength.levels if result.strength else {}
+        if result.verdict is Verdict.INVALID and levels.get(documented) is Verdict.VALID:
+            yield (
+                f"This may be documented behaviour. At {dialect.title}'s repeatable read, a "
+                "transaction can write although rows that it has read have changed. To allow "
+                f"this, pass --promise {documented}."
+            )
 
 
 def _commonest_failure(record: RunRecord) -> Iterator[str]:
