@@ -10,7 +10,7 @@ import pytest
 
 from harness.agent.servers.containers import inside
 from harness.core.errors import UsageError
-from harness.runtime.exported import features, images
+from harness.runtime.exported import export, features, images
 
 
 def unpack(root, *entries):
@@ -82,3 +82,20 @@ def test_a_refusal_names_the_service_and_the_feature(service, feature):
     }
     with pytest.raises(UsageError, match=f"Service b .*{feature}"):
         features.check(file)
+
+
+def test_only_a_required_dependency_needs_an_active_profile():
+    def active_part(**options):
+        services = {"a": {"depends_on": {"b": options}}, "b": {"profiles": ["debug"]}}
+        return export._active_part({"services": services}, ["a"])["services"]
+
+    assert active_part(required=False) == {"a": {"depends_on": {}}}
+    with pytest.raises(UsageError, match="COMPOSE_PROFILES"):
+        active_part()
+
+
+def test_a_variable_without_a_value_unsets_that_of_the_image(tmp_path):
+    file = {"services": {"a": {"environment": {"UNSET": None, "EMPTY": ""}}}}
+    image = {"Cmd": ["serve"], "Env": ["UNSET=1", "EMPTY=1", "KEPT=1"]}
+    environment = export._service(file, "a", tmp_path, image, ()).environment
+    assert [*map(environment.get, ("UNSET", "EMPTY", "KEPT"))] == [None, "", "1"]
