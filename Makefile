@@ -22,6 +22,7 @@ run: $(VENV)/.installed
 test: $(VENV)/.installed-dev
 	$(MAKE) --no-print-directory --jobs 2 lint tests
 	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-systems, test-remote, soak."
+	@$(if $(BUILDS_CORE),,echo "$(NO_CORE)")
 
 SLOW  := (slow or docker or netns or browser)
 OTHER := (soak or systems or remote)
@@ -122,11 +123,16 @@ $(VENV)/.installed: pyproject.toml $(call unless_works,harness) | $(BIN)/pip
 	$(BIN)/pip install --quiet --editable .
 	touch $@
 
+# Without Rust, the build would download a toolchain of 660 MB. Only CI may do that.
+BUILDS_CORE = $(or $(filter true,$(CI)),$(shell cargo --version 2>/dev/null))
+NO_CORE := Rust is missing, so the compiled core is not built. Without it, its tests are skipped. \
+    Install Rust, then run: make native
+
 # The Rust part is compiled while pip installs the rest.
 $(VENV)/.installed-dev: pyproject.toml | $(BIN)/pip
 	rm -rf $(VENV)/native
-	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native & \
+	$(if $(BUILDS_CORE),$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
 	    $(BIN)/pip install --quiet --editable '.[dev]'; status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
-	-$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl
+	-$(if $(BUILDS_CORE),$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl,@echo "$(NO_CORE)")
 	touch $@
