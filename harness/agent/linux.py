@@ -29,6 +29,8 @@ MS_NOEXEC = 8
 _PR_SET_PDEATHSIG = 1
 _PR_CAPBSET_DROP = 24
 _PTRACE_SEIZE = 0x4206
+_MFD_CLOEXEC = 1
+_SYS_PIDFD_OPEN = 434
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -64,6 +66,20 @@ def new_socket(family: int, kind: int, protocol: int) -> int:
     """socket(2) with exactly these arguments. Returns the file descriptor."""
     descriptor: int = _libc.socket(family, kind | os.O_CLOEXEC, protocol)
     _check("socket", min(descriptor, 0))
+    return descriptor
+
+
+def memfd_create(name: str) -> int:
+    """memfd_create(2). A Python that was built for an old libc lacks it, as on conda-forge."""
+    descriptor: int = _libc.memfd_create(name.encode(), _MFD_CLOEXEC)
+    _check("memfd_create", min(descriptor, 0))
+    return descriptor
+
+
+def pidfd_open(pid: int) -> int:
+    """pidfd_open(2). A Python that was built for an old kernel lacks it, as on conda-forge."""
+    descriptor: int = _libc.syscall(_SYS_PIDFD_OPEN, pid, 0)
+    _check("pidfd_open", min(descriptor, 0))
     return descriptor
 
 

@@ -4,6 +4,7 @@ import marshal
 import os
 import shutil
 import struct
+import sys
 from dataclasses import replace
 
 import pytest
@@ -15,7 +16,7 @@ from harness.core.errors import EnvironmentFailure, FormatError, UsageError
 from harness.runs.vm import mirror, packs
 from harness.runs.vm.recipe import Recipe, outputs_of
 from harness.runs.vm.replay import first_difference, needed_files
-from harness.runtime.vm import cache, inputs
+from harness.runtime.vm import cache, inputs, kernel
 from harness.runtime.vm.file_server import FileServer
 from harness.runtime.vm.machine import Boot
 from tests.cli.commands import harness
@@ -69,6 +70,24 @@ def test_a_long_listing_is_complete_but_lacks_runs_and_special_files(tmp_path):
             found.append(page[24 : 24 + size].decode())
             page = page[24 + (size + 7) // 8 * 8 :]
     assert found == [".", "..", *names]
+
+
+def test_a_compiled_module_does_not_depend_on_this_process(tmp_path, monkeypatch):
+    (source := tmp_path / "a.py").write_text("text = 'two words'\nrest = text[1:]")
+    first = inputs.compiled(source)
+    interned = sys.intern("TWO WORDS".lower())
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "another"))
+    assert inputs.compiled(source) == first
+    assert interned in marshal.loads(first[16:]).co_consts
+
+
+def test_an_unusable_cache_is_not_blamed_on_the_mirror(tmp_path, monkeypatch):
+    (tmp_path / "file").touch()
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "file"))
+    monkeypatch.setattr("shutil.which", lambda name, path: name)
+    with pytest.raises(EnvironmentFailure, match="XDG_CACHE_HOME") as raised:
+        kernel.get_kernel()
+    assert kernel.MIRROR not in str(raised.value)
 
 
 def test_a_module_is_compiled_from_its_current_source(tmp_path):

@@ -34,6 +34,8 @@ from harness.store.run import RunFolder
 
 QUIET_S = 20.0
 """How often a line shows that the guest still works."""
+BOOT_FILES = 600
+"""About how many files the guest reads until it has loaded Python and the harness."""
 
 
 def conduct_in_vm(
@@ -84,6 +86,7 @@ class _Host:
         self._soon = self._stale = ""
         self._done: Recording | None = None
         self._shown = monotonic()
+        self._has_booted = False
         self.at_ns = -1
 
     def conduct(self, stack: ExitStack, stop: threading.Event) -> Recording:
@@ -165,9 +168,18 @@ class _Host:
         self._machine.serve()
         if monotonic() > self._shown + QUIET_S:
             self._shown = monotonic()
-            read = sum(it.startswith(inputs.CONTENT) for it in self._files.inputs)
-            words = f"the guest has read {read:,} files" if self.at_ns < 0 else "the guest runs"
-            self._observer(Noted(max(0, self.at_ns), words))
+            self._observer(Noted(max(0, self.at_ns), self._progress()))
+
+    def _progress(self) -> str:
+        if self.at_ns >= 0:
+            return "the guest runs"
+        read = sum(question.startswith(inputs.CONTENT) for question in self._files.inputs)
+        if self._has_booted:
+            return f"step 3 of 3: the guest starts the servers ({read:,} files read)"
+        if read:
+            total = max(read, BOOT_FILES)
+            return f"step 2 of 3: the guest loads the harness ({read} of about {total} files)"
+        return "step 1 of 3: Linux starts (all steps take one or two minutes on an idle core)"
 
     def _answer(self, message: bytes) -> bytes:
         recipe = self._recipe
@@ -181,6 +193,7 @@ class _Host:
             ) from error
         self._take(report)
         if report.wants:
+            self._has_booted = True
             secrets = json.dumps({it: os.environ[it] for it in recipe.secrets})
             known = {SET_UP: recipe.set_up, SECRETS: secrets, PLAN: recipe.plan}
             return known[report.wants].encode()

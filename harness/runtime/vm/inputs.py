@@ -14,6 +14,8 @@ import warnings
 from collections.abc import Iterator, Mapping
 from importlib.util import MAGIC_NUMBER
 from pathlib import Path
+from types import CodeType
+from typing import Any
 
 from harness.runtime.vm import cache
 
@@ -115,6 +117,24 @@ def compiled(source: Path) -> bytes:
         except (SyntaxError, ValueError):
             return b""  # The guest reports the error.
         head = MAGIC_NUMBER + _stamp(MODIFIED) + len(text).to_bytes(4, "little")
-        # Later versions of the format depend on the reference counts in this process.
-        cache.write(path, head + marshal.dumps(code, 2))
+        cache.write(path, head + _marshalled(code))
     return path.read_bytes()
+
+
+def _marshalled(code: CodeType) -> bytes:
+    """The same bytes in every process, although formats after 2 depend on reference counts."""
+    if sys.version_info < (3, 14):
+        return marshal.dumps(code, 2)
+    # Constant slices need format 5. A loaded copy shares only interned and immortal objects with
+    # this process, and these are always written in the same way.
+    return marshal.dumps(marshal.loads(marshal.dumps(_interned(code))))
+
+
+def _interned(constant: Any) -> Any:
+    """Interns all strings. The compiler interns some only if this process already has them."""
+    match constant:
+        case CodeType():
+            return constant.replace(co_consts=_interned(constant.co_consts))
+        case tuple() | frozenset():
+            return type(constant)(map(_interned, constant))
+    return sys.intern(constant) if isinstance(constant, str) else constant

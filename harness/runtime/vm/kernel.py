@@ -38,22 +38,34 @@ def get_kernel() -> Path:
         return folder
     if (depmod := shutil.which("depmod", path=SYSTEM_PATH)) is None:
         raise EnvironmentFailure(f"{KERNEL} could not be installed: {NEEDS_KMOD}")
-    mirror = os.environ.get("HARNESS_DEBIAN_MIRROR", MIRROR)
     try:
         folder.parent.mkdir(parents=True, exist_ok=True)
         with TemporaryDirectory(dir=folder.parent, prefix=f"{folder.name}.") as scratch:
-            _unpack(_package(mirror), root := Path(scratch, "installed"))
+            _unpack(_download(), root := Path(scratch, "installed"))
             (release,) = root.glob("lib/modules/*")
             if (done := run([depmod, "--basedir", str(root), release.name])).returncode:
-                raise OSError(done.stderr.strip())
+                raise ValueError(done.stderr.strip())
             if not folder.is_dir():  # another process may have been faster
                 root.rename(folder)
+    except OSError as error:
+        raise EnvironmentFailure(
+            f"Cannot write to {folder.parent}: {error.strerror}. Set XDG_CACHE_HOME to another "
+            "folder."
+        ) from error
+    except (ValueError, lzma.LZMAError) as error:
+        raise EnvironmentFailure(f"{KERNEL} could not be installed: {error}") from error
+    return folder
+
+
+def _download() -> bytes:
+    mirror = os.environ.get("HARNESS_DEBIAN_MIRROR", MIRROR)
+    try:
+        return _package(mirror)
     except (OSError, ValueError, lzma.LZMAError) as error:
         raise EnvironmentFailure(
             f"{KERNEL} could not be installed from {mirror}: {error}. HARNESS_DEBIAN_MIRROR can "
             "name another mirror."
         ) from error
-    return folder
 
 
 def _package(mirror: str) -> bytes:

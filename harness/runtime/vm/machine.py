@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from tempfile import TemporaryFile
 from typing import IO, Any
 
+from harness.agent.linux import memfd_create
 from harness.core.errors import EnvironmentFailure
 from harness.core.processors import cores
 from harness.runtime.vm import cache, init
@@ -60,7 +61,7 @@ class Machine:
         self._stack, self._boot, self._answers = stack, boot, answers
         self._console = stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
         self._silent_s = 0.0
-        self._state = [os.memfd_create(it) for it in ("mailboxes", "memory", "devices")]
+        self._state = [memfd_create(it) for it in ("mailboxes", "memory", "devices")]
         for file, size in zip(
             self._state, (init.SHARED_BYTES, boot.memory_mb << 20, 0), strict=True
         ):
@@ -211,7 +212,7 @@ def _command(boot: Boot, port: int, monitor: int, shared: int, memory: int) -> l
         *("-kernel", str(cache.path_of(boot.kernel)), "-initrd", str(cache.path_of(boot.ram_disk))),
         *("-append", f"{_KERNEL_OPTIONS} {START}"),
         *("-chardev", "file,id=console,path=/dev/stdout,append=on", "-serial", "chardev:console"),
-        *("-chardev", f"socket,id=monitor,fd={monitor}", "-mon", "monitor,mode=control"),
+        *("-chardev", f"socket,id=monitor,fd={monitor}", "-qmp", "chardev:monitor"),
         *("-chardev", f"socket,id=port,fd={port}"),
         *("-device", f"isa-debugcon,chardev=port,iobase={init.PORT}"),
         *("-object", f"{in_file}/{memory},id=memory,size={boot.memory_mb}M"),
