@@ -29,8 +29,7 @@ OUTCOMES = (Outcome.OK, Outcome.FAIL, Outcome.INFO)
 class Bucket:
     """The number of answers with each outcome, in the period from ``start`` to ``end``.
 
-    ``p50`` and ``p99`` are response times (:mod:`harness.reports.responses`) of operations that
-    succeeded, in nanoseconds.
+    ``p50`` and ``p99`` are measured latencies of operations that succeeded, in nanoseconds.
     """
 
     start: int
@@ -51,6 +50,7 @@ class Figures:
 
     ``buckets`` are the periods for which the plots show numbers, and ``width_ns`` is their length.
     ``rows`` are the operations in the table, in order of their calls.
+    Only ``p99_with_missed`` corrects for coordinated omission (:mod:`harness.reports.responses`).
     """
 
     width_ns: int
@@ -61,6 +61,7 @@ class Figures:
     p99: int | None
     slowest: int | None
     quickest: int | None
+    p99_with_missed: int
 
     @property
     def aggregated(self) -> bool:
@@ -86,8 +87,8 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         kind = 2 if answered_ns is None else OUTCOMES.index(item.outcome)
         place = min((item.start if answered_ns is None else answered_ns) // width, len(counts) - 1)
         counts[place][kind] += 1
-        if kind == 0:
-            latencies[place] += responses(record.plan, item)
+        if kind == 0 and answered_ns is not None:
+            latencies[place].append(answered_ns - item.start)
     buckets = []
     for number, (kinds, taken) in enumerate(zip(counts, latencies, strict=True)):
         taken.sort()
@@ -96,7 +97,7 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         buckets.append(Bucket(number * width, until, (kinds[0], kinds[1], kinds[2]), *quantiles))
     every = sorted(it for taken in latencies for it in taken)
     succeeded = (item for item in operations if item.outcome is Outcome.OK)
-    took = (item.end - item.start for item in succeeded if item.end is not None)
+    waits = sorted(wait for item in succeeded for wait in responses(record.plan, item))
     return Figures(
         width_ns=width,
         buckets=tuple(buckets),
@@ -105,7 +106,8 @@ def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Fig
         median=quantile(every, 0.5),
         p99=quantile(every, 0.99),
         slowest=every[-1] if every else None,
-        quickest=min(took, default=None),
+        quickest=every[0] if every else None,
+        p99_with_missed=quantile(waits, 0.99) or 0,
     )
 
 

@@ -18,6 +18,8 @@ from harness.traces.node import role_after
 from harness.traces.reader import TraceLine, read_around
 
 DOWN = "down"
+_UNKNOWN = ""
+"""The role from a restart to the next sample. This time has no span."""
 LEADER = "leader"
 EVENTS = ("boot", "role")
 """The events that change a role. Reading only these makes loading a run fast."""
@@ -81,8 +83,13 @@ def roles_from_samples(
     spans: list[RoleSpan] = []
     for node, sampled in changes.items():
         killed = kills(node, faults)
+        restarts = [_Change(ended, _UNKNOWN, 0) for _, ended in killed if ended]
         # A status that arrives while the server is down was sent before the kill.
-        known = [it for it in sampled if not any(a <= it.at < (b or end_ns) for a, b in killed)]
+        known = [
+            change
+            for change in (*restarts, *sampled)
+            if not any(since <= change.at < (until or end_ns) for since, until in killed)
+        ]
         known += [_Change(began, DOWN, 0) for began, _ in killed]
         known.sort(key=attrgetter("at"))
         for change, after in zip(known, [*known[1:], None], strict=False):
@@ -144,7 +151,7 @@ def _spans(node: str, changes: Sequence[_Change], end_ns: int) -> list[RoleSpan]
     ends = [*(change.at for change in changes[1:]), end_ns]
     for change, following in zip(changes, ends, strict=False):
         start, end = change.at, min(following, end_ns)
-        if end <= start:
+        if end <= start or change.role == _UNKNOWN:
             continue
         span = RoleSpan(node, change.role, change.term, start, end, change.sure)
         if spans and replace(spans[-1], start=start, end=end) == span and spans[-1].end == start:

@@ -71,8 +71,10 @@ def _seen_from_outside(record: RunRecord, anomaly: Anomaly) -> Cause:
     cause = next(filter(None, found), Cause())
     # Old data is only a symptom of unreplicated writes. Any transaction would count as a write.
     is_open = cause.id in ("", causes.OLD_LEADER, causes.LAGGING_FOLLOWER)
-    if is_open and not anomaly.transactions and losses.acknowledged_while_cut_off(record, anomaly):
-        return replace(cause, id=causes.UNREPLICATED)
+    if not is_open or anomaly.transactions:
+        return cause
+    if early := losses.acknowledged_while_cut_off(record, anomaly):
+        return replace(cause, id=early.id) if cause.evidence else early
     return cause
 
 

@@ -87,22 +87,33 @@ def discarded_writes(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     return Cause(causes.UNREPLICATED, first.node, first.start, (words,))
 
 
-def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> bool:
-    """Whether a leader without a path to a majority acknowledged a write before the anomaly.
+def acknowledged_while_cut_off(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """Rule: a leader without a path to a majority acknowledged a write before the anomaly.
 
     This shows the cause of :func:`discarded_writes` even if the run ended before the loss.
     """
     nodes = record.plan.nodes if record.plan else ()
     at_ns = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
     changes = acknowledged_changes(record)
-    return any(
-        period.node in {it.node for it in leaders_at(record, item.start)}
-        for period in isolations(record.faults, nodes)
-        for item in changes
-        if period.since + MARGIN_NS <= item.start
-        and end_of(item) <= min(period.until, at_ns)
-        and _writer(record, item) == period.node
-    )
+    last_lost_ns = max(map(end_of, _lost(record, anomaly)), default=at_ns)
+    for period in isolations(record.faults, nodes):
+        if last_lost_ns + BEFORE_CRASH_NS < period.since:
+            continue  # The lost writes are much older than this partition.
+        if writes := [
+            item
+            for item in changes
+            if period.since + MARGIN_NS <= item.start
+            and end_of(item) <= min(period.until, at_ns)
+            and _writer(record, item) == period.node
+            and period.node in {leader.node for leader in leaders_at(record, item.start)}
+        ]:
+            words = (
+                f"{period.node} was cut off from the majority {show_ms(period.since)} into the "
+                f"run, but acknowledged {len(writes):,} more write{'s' if writes[1:] else ''} as "
+                "leader. The system does not wait until a majority has stored a write."
+            )
+            return Cause(causes.UNREPLICATED, period.node, writes[0].end, (words,))
+    return None
 
 
 def _writer(record: RunRecord, write: Operation) -> str | None:

@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from harness.checker.causes.likely import likely_cause
+from harness.checker.causes.losses import acknowledged_while_cut_off
 from harness.checker.checks.registry import CHECKERS
 from harness.core import causes as ids
 from harness.core.circumstances import (
@@ -69,6 +70,12 @@ def stated(record: RunRecord, anomaly: Anomaly) -> tuple[str, str | None, str]:
     return cause.id, cause.node, facts(cause.words)
 
 
+def has_only_early_answers(record: RunRecord, anomaly: Anomaly) -> bool:
+    """Whether no rule fits, except that a leader acknowledged writes while cut off."""
+    cause = acknowledged_while_cut_off(record, anomaly)
+    return cause is not None and reported(record, anomaly) == cause.words
+
+
 def reported(record: RunRecord, anomaly: Anomaly) -> str:
     """The causes that are reported, as one text."""
     return likely_cause(record, anomaly).words
@@ -123,7 +130,7 @@ def test_a_leader_that_was_cut_off_accepted_writes() -> None:
     cause = stated(losing("n2", 23_000, 24_000, 27_000, 29_000), LOST)
     assert cause == (ids.UNREPLICATED, "n2", "n2 n4 F2 n2 4")
     # The same partition, but the writes were lost at other times, or on the majority's side.
-    assert not reported(losing("n2", 23_000, 33_000, 41_000, 50_000), LOST)
+    assert has_only_early_answers(losing("n2", 23_000, 33_000, 41_000, 50_000), LOST)
     assert not reported(losing("n2", 1_000, 2_000, 3_000, 4_000), LOST)
 
 
@@ -277,9 +284,9 @@ def test_old_data_from_a_node_that_could_not_know_better() -> None:
     # Several causes fit a stale read at a new leader, so there is no id.
     assert stated(*reading("n4", 22_420)) == ("", "n4", "n4 10")
     # The new leader long after its election, the old leader before the partition, and a follower.
-    assert not reported(*reading("n4", 23_345))
+    assert has_only_early_answers(*reading("n4", 23_345))
     assert not reported(*reading("n2", 21_000))
-    assert not reported(*reading("n3", 23_345))
+    assert has_only_early_answers(*reading("n3", 23_345))
 
 
 def read_at_a_follower() -> tuple[RunRecord, Anomaly]:
@@ -363,7 +370,7 @@ def test_elements_that_waited_long_and_are_there_twice_were_sent_again() -> None
     record = replace(records.stale_read(), history=History([*quick, slow, read]), results=())
     twice = Anomaly("duplicate element", "Process 2 read 100 twice.", (100, 101), 101, key="k")
     assert named(record, twice) == (ids.APPLIED_TWICE, None)
-    assert not reported(record, replace(twice, operations=(50, 101)))
+    assert has_only_early_answers(record, replace(twice, operations=(50, 101)))
 
 
 # -- what went wrong inside a node -----------------------------------------------------------------
@@ -377,7 +384,7 @@ def test_the_first_violation_inside_a_node() -> None:
     cause = likely_cause(traced(record, early), stale)
     assert (cause.id, cause.node, cause.at_ns) == (ids.UNREPLICATED, "n4", early.at_ns)
     assert early.sentence in cause.words
-    assert not reported(traced(record, replace(early, at_ns=ms(24_000))), stale)
+    assert has_only_early_answers(traced(record, replace(early, at_ns=ms(24_000))), stale)
 
 
 def test_a_member_that_lost_its_disk() -> None:
@@ -464,6 +471,14 @@ def test_a_stale_read_is_a_symptom_if_the_old_leader_accepted_writes(
 ) -> None:
     write = op(7_000, 1, Call("write", "other", 1), at_ms, at_ms + 2, node=node)
     assert cause_of(*read_at_the_old_leader(write)) == cause
+
+
+def test_writes_of_a_leader_without_a_majority_are_evidence() -> None:
+    write = op(7_000, 1, Call("write", "other", 1), 22_500, 22_502, node="n2")
+    record, _ = read_at_the_old_leader(write)
+    anomaly = Anomaly("not linearizable", "No order fits.", at_ns=ms(23_000))
+    assert stated(record, anomaly)[:2] == (ids.UNREPLICATED, "n2")
+    assert "n2" in stated(record, anomaly)[2]
 
 
 def test_an_earlier_violation_inside_the_nodes_is_the_cause() -> None:

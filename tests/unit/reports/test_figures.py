@@ -31,6 +31,14 @@ def operations(draw: st.DrawFn) -> tuple[Operation, ...]:
     return tuple(sorted(found, key=lambda item: item.start))
 
 
+def test_missed_calls_do_not_lower_the_latency() -> None:
+    slow = [
+        Operation(n, 0, Call("read"), Outcome.OK, n * SECOND, (n + 1) * SECOND) for n in range(9)
+    ]
+    found = figures(replace(records.stale_read(), history=History(slow)), None, frozenset())
+    assert {found.median, found.p99, *(bucket.p50 for bucket in found.buckets)} == {SECOND, None}
+
+
 @given(operations(), st.integers(1, 40_000))
 def test_buckets_against_a_simple_count(made: tuple[Operation, ...], duration_ms: int) -> None:
     # Without a plan there is no rate, so only the time of each operation counts.

@@ -92,7 +92,7 @@ def test_a_system_may_return_numbers_as_text(tmp_path: Path) -> None:
 def test_roles_from_samples_and_clocks(tmp_path: Path) -> None:
     record = load_run(run_folder(tmp_path))
     assert record.roles == (
-        RoleSpan("n1", "down", 0, 20, 35),
+        RoleSpan("n1", "down", 0, 20, 30),
         RoleSpan("n1", "leader", 1, 35, 40),
         RoleSpan("n1", "leader", 1, 40, 100, sure=False),
         RoleSpan("n2", "follower", 1, 40, 100, sure=False),
@@ -121,6 +121,10 @@ def test_a_leader_without_terms_may_have_been_replaced(term: int) -> None:
     samples[1][1].append(NodeStatus("n2", "leader", term, "n2"))
     whole = (RoleSpan("n1", "leader", term, 0, 40),)
     assert roles_from_samples(samples, ("n1",), 40, ()) == whole
+
+
+def test_a_node_without_a_status_is_down_only_until_its_restart() -> None:
+    assert roles_from_samples([], ("n1",), 100, (ENDED,)) == (RoleSpan("n1", "down", 0, 20, 30),)
 
 
 def test_a_run_without_samples_has_no_roles(tmp_path: Path) -> None:
