@@ -1,5 +1,5 @@
 name: Quorum Harness
-description: Runs the suite in harness.toml. Failures appear as annotations and in the summary. Their runs are uploaded.
+description: Runs the suite in harness.toml. Failures appear as annotations and in the summary. Their runs are uploaded, except files with secrets.
 inputs:
   config:
     description: The file with the suite.
@@ -39,14 +39,23 @@ runs:
         PACKAGES: ${{ inputs.packages }}
       run: |
         bin=$(dirname "$PYTHON")
+        # These builds of Python find libpython only below /opt/hostedtoolcache.
+        lib=$(dirname "$bin")/lib
+        export LD_LIBRARY_PATH="$lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
         requirements=$(mktemp .harness-XXXXXX)  # Paths in this file are relative to its folder.
         trap 'rm "$requirements"' EXIT
         printf '%s\n' "$PACKAGES" >"$requirements"
-        "$bin/pip" install --quiet "${GITHUB_ACTION_PATH}[systems]" --requirement "$requirements"
+        "$PYTHON" -P -m pip install --quiet "${GITHUB_ACTION_PATH}[systems]" --requirement "$requirements"
         mkdir -p "$RUNNER_TEMP/harness-bin"
-        ln -sf "$bin/harness" "$RUNNER_TEMP/harness-bin"
+        cat >"$RUNNER_TEMP/harness-bin/harness" <<END
+        #!/usr/bin/env bash
+        export LD_LIBRARY_PATH=$(printf %q "$lib")"\${LD_LIBRARY_PATH:+:\$LD_LIBRARY_PATH}"
+        exec $(printf %q "$bin/harness") "\$@"
+        END
+        chmod +x "$RUNNER_TEMP/harness-bin/harness"
         echo "$RUNNER_TEMP/harness-bin" >>"$GITHUB_PATH"
         echo "bin=$bin" >>"$GITHUB_OUTPUT"
+        echo "libraries=$LD_LIBRARY_PATH" >>"$GITHUB_OUTPUT"
     - name: Read the settings
       id: settings
       shell: bash
@@ -56,6 +65,7 @@ runs:
         ARTIFACT: ${{ inputs.artifact }}
         MATRIX: ${{ toJSON(matrix) }}
         BIN: ${{ steps.install.outputs.bin }}
+        LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
       run: PATH="$BIN:$PATH" python -P -m harness.runs.github_action
 
     # The wheel is built from this action's source, so it always fits the harness.
@@ -72,6 +82,7 @@ runs:
         WHEELS: ${{ runner.temp }}/${{ steps.settings.outputs.wheel-key }}
         CARGO_TARGET_DIR: ${{ runner.temp }}/harness-cargo
         BIN: ${{ steps.install.outputs.bin }}
+        LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
       run: |
         PATH="$BIN:$PATH"
         without() {
@@ -80,9 +91,9 @@ runs:
         }
         if ! compgen -G "$WHEELS/*.whl" >/dev/null; then
           (cd "$GITHUB_ACTION_PATH" && cargo --version) &>/dev/null || without "This runner has no Rust."
-          pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$GITHUB_ACTION_PATH/native" || without "The build failed."
+          python -P -m pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$GITHUB_ACTION_PATH/native" || without "The build failed."
         fi
-        pip install --quiet --no-index --force-reinstall "$WHEELS"/*.whl || without "The wheel does not fit this runner."
+        python -P -m pip install --quiet --no-index --force-reinstall "$WHEELS"/*.whl || without "The wheel does not fit this runner."
         echo "installed=true" >>"$GITHUB_OUTPUT"
     - name: Save the compiled core
       if: steps.core.outputs.installed == 'true' && steps.wheel.outputs.cache-hit != 'true'
@@ -108,7 +119,10 @@ runs:
         FAIL_ON: ${{ inputs.fail-on }}
         OUT: ${{ steps.settings.outputs.out }}
         BIN: ${{ steps.install.outputs.bin }}
-      run: PATH="$BIN:$PATH" harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
+        LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
+      run: |
+        umask g+r  # Otherwise a strict umask would mark every file as secret.
+        PATH="$BIN:$PATH" harness suite --out="$OUT" ${BUDGET:+"--budget=$BUDGET"} ${FAIL_ON:+"--fail-on=$FAIL_ON"} -- "$CONFIG"
     - name: Save the results
       if: always() && steps.suite.outcome != 'skipped'
       uses: actions/cache/save@v6
@@ -116,18 +130,27 @@ runs:
         path: ${{ steps.settings.outputs.out }}/results.sqlite*
         key: ${{ steps.settings.outputs.results-key }}
 
+    - name: Leave out the files with secrets
+      id: files
+      if: always() && steps.suite.outcome != 'skipped'
+      shell: bash
+      env:
+        OUT: ${{ steps.settings.outputs.out }}
+        BIN: ${{ steps.install.outputs.bin }}
+        LD_LIBRARY_PATH: ${{ steps.install.outputs.libraries }}
+      run: PATH="$BIN:$PATH" python -P -m harness.runs.github_action "$OUT"
     - name: Upload the runs
       id: upload
-      if: always() && steps.suite.outcome != 'skipped'
+      if: always() && steps.files.outcome == 'success'
       continue-on-error: true
       uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.settings.outputs.artifact }}
-        path: ${{ steps.settings.outputs.out }}
+        path: ${{ steps.files.outputs.paths }}
     # Another job may have taken the name.
     - name: Upload the runs under another name
       if: always() && steps.upload.outcome == 'failure'
       uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.settings.outputs.other-artifact }}
-        path: ${{ steps.settings.outputs.out }}
+        path: ${{ steps.files.outputs.paths }}

@@ -7,6 +7,8 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 
 from pathlib import Path
 
+from harness.core.files import replace_file
+from harness.core.private_files import protect
 from harness.core.run import RunRecord
 from harness.reports.isolation import SCRIPT_FILE
 from harness.reports.json_output import json_line
@@ -18,7 +20,8 @@ __all__ = ["build", "json_line", "write", "write_if_possible"]
 def write(run: RunRecord | Report, folder: Path) -> Path:
     """Writes ``report.html`` and ``junit.xml`` into ``folder``. Returns the path of the report.
 
-    For a violation, also writes a bug report, and the SQL script of any transactions.
+    For a violation, also writes a bug report, and the SQL script of any transactions. The run's
+    files with secrets become private first, because copies of a folder lose their modes.
 
     Raises:
         OSError: the folder cannot be written.
@@ -26,15 +29,16 @@ def write(run: RunRecord | Report, folder: Path) -> Path:
     from harness.reports import html, issue, junit  # Their libraries load slowly.
 
     report = build(run)
+    if folder == report.record.folder:
+        protect(report.record)
     if report.proof and (script := report.proof.script()):
-        (folder / SCRIPT_FILE).write_text(script, encoding="utf-8", newline="\n")
+        replace_file(folder / SCRIPT_FILE, script.encode())
     if text := issue.text(report):
-        (folder / ISSUE_FILE).write_text(text, encoding="utf-8", newline="\n")
+        replace_file(folder / ISSUE_FILE, text.encode())
     path = folder / "report.html"
-    # The page's policy has hashes of its scripts, so line ends must not be converted.
-    path.write_text(html.render(report, text), encoding="utf-8", newline="\n")
+    replace_file(path, html.render(report, text).encode())
     if xml := report.record.extras.attempt("file junit.xml", lambda: junit.render(report), ""):
-        (folder / "junit.xml").write_text(xml, encoding="utf-8", newline="\n")
+        replace_file(folder / "junit.xml", xml.encode())
     return path
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from harness.core.outcome import RunOutcome
 from harness.core.plan import VM, RunSpec
+from harness.core.public import has_secret
 from harness.core.run import RunRecord
 from harness.reports.words import clean, folder_command, run_command
 
@@ -59,6 +60,9 @@ def _offered(record: RunRecord) -> dict[str, Command]:
         if plan.runtime == VM and record.history.operations:
             exactly = folder_command("replay", folder)
             found["again"] = replace(found["again"], text=exactly, does="Repeats it byte for byte.")
+        elif plan.follows and has_secret(plan.spec):
+            words = "Takes the hidden secrets from the run's folder."
+            found["replay"] = Command("Replay it", folder_command("replay", folder), words)
         if outcome is RunOutcome.PASSED and plan.follows:
             words = "Makes 20 runs with different seeds."
             found["seeds"] = Command("Try more seeds", f"{again} --test-count 20", words)

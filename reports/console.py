@@ -12,8 +12,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
-from harness.core.events import RunEnded, RunEvent
+from harness.core.events import Checked, FaultChanged, Noted, RunEnded, RunEvent, RunStarted
+from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Invoke
+from harness.core.public import public, public_record, redactor_for
+from harness.core.redaction import Redactor
 from harness.core.run import RunRecord
 from harness.reports import final
 from harness.reports.glyphs import fitting
@@ -72,6 +75,7 @@ class Console:
 
     def _begin(self) -> None:
         self._progress = Progress()
+        self._redactor = Redactor()
         self._view: PlainView | LiveView = PlainView(self.say)
         if self._terminal is not None:
             from harness.reports.live import LiveView
@@ -82,10 +86,22 @@ class Console:
         """Shows an event of a run."""
         if type(event) in (Invoke, Complete):
             return  # They are frequent, and OperationEnded follows.
+        if isinstance(event, RunStarted):
+            self._redactor = redactor_for(event.plan.spec)
+        elif isinstance(event, Noted | FaultChanged | Checked):
+            event = public(event, self._redactor)
+        if isinstance(event, FaultChanged) and self._has_failed_before(event.record):
+            self._progress.see(event)
+            return
         self._progress.see(event)
         self._view.show(event, self._progress)
         if isinstance(event, RunEnded):
             self.close()
+
+    def _has_failed_before(self, fault: FaultRecord) -> bool:
+        """Whether this error of a fault was shown. The clean-up of the fault reports it again."""
+        before = self._progress.faults.get(fault.id)
+        return before is not None and fault.error is not None and before.error == fault.error
 
     def say(self, text: str, style: str = "") -> None:
         """Prints a line. Text in it cannot control the terminal or the CI system."""
@@ -101,7 +117,7 @@ class Console:
     def verdict(self, record: RunRecord) -> None:
         """Prints the first part of the last block, which needs no explanation."""
         self.close()
-        title, *headline = final.verdict(record)
+        title, *headline = final.verdict(public_record(record))
         self.say("")
         self.say(title, TONES[record.ending.outcome.tone])
         for line in headline:

@@ -27,7 +27,7 @@ from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, clock_words, fault_summary, run_name
 from harness.reports.palette import properties
 from harness.reports.sequence import grid
-from harness.reports.words import clean, counted, instant, numeral, shorten
+from harness.reports.words import clean, counted, fault_words, instant, numeral, shorten
 
 PLOTTING = "uplot.min.js"
 """The plotting library: the unchanged upstream build of uPlot 1.6.32."""
@@ -228,11 +228,13 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
             f"Median {show_ms(found.median)}, p99 {show_ms(found.p99)}, "
             f"slowest {show_ms(found.slowest)}, over the operations that succeeded."
         )
-        plan = report.record.plan
-        if plan is not None and plan.script is None and plan.spec.rate > 0:
-            latency += " Calls that clients missed while they waited count, too."
+        if found.p99_with_missed > found.p99:
+            latency += (
+                " With the calls that clients missed while they waited, "
+                f"p99 is {show_ms(found.p99_with_missed)}."
+            )
     rates = [sum(bucket.rates) for bucket in found.buckets]
-    lines = [clean(f"{it.id} {it.kind} {it.words}") for it in report.record.faults]
+    lines = [clean(f"{it.id} {fault_words(it)}") for it in report.record.faults]
     worst = {
         clean(node): max((abs(offset) for _, offset in samples), default=0)
         for node, samples in report.record.clocks.items()

@@ -19,7 +19,7 @@ from harness.core.run import RunRecord
 from harness.core.transactions import ShownTransaction
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravity
 from harness.reports.counterexample import MOST_FAULTS, overlaps
-from harness.reports.words import kind_words, shorten
+from harness.reports.words import fault_words, kind_words, shorten
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -128,7 +128,7 @@ class Proof:
     def during(self) -> list[str]:
         """A line for each of the first faults: ``during P1 partition n1 | n2 n3``."""
         shown = self.faults[:MOST_FAULTS]
-        return [shorten(f"during {it.id} {it.kind} {it.words}".rstrip()) for it in shown]
+        return [shorten(f"during {it.id} {fault_words(it)}") for it in shown]
 
     @property
     def lines(self) -> list[str]:

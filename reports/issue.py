@@ -11,15 +11,14 @@ from pathlib import Path
 from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.last_words import quoted
-from harness.core.plan import VM, Plan
-from harness.core.redaction import Redactor
+from harness.core.plan import FLAGS, VM, Plan
 from harness.core.settings import HIDDEN
 from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
 from harness.core.units import SECOND
-from harness.core.verdict import Anomaly
+from harness.core.verdict import REMARK, Anomaly
 from harness.reports import log_excerpt, markdown, sequence, steps
 from harness.reports.model import Report
-from harness.reports.words import counted, folder_command, instant, public_command, shorten
+from harness.reports.words import counted, folder_command, instant, run_command, shorten
 
 LONGEST = 60_000
 """The maximum length in characters. An issue on GitHub can have 65,536."""
@@ -42,6 +41,7 @@ _PLACES = {
     "docker": "containers on one machine",
     "none": "not started by the harness",
     "sim": "simulated",
+    VM: "processes in one emulated machine",
 }
 _OF_HARNESS = ("quorum-harness", "code", "python", "kernel", "machine", "docker", "msgspec")
 """The versions in a plan that are not those of the servers' programs."""
@@ -65,12 +65,16 @@ class _Issue:
     def __init__(self, report: Report, plan: Plan, anomaly: Anomaly) -> None:
         self.report, self.record, self.plan, self.anomaly = report, report.record, plan, anomaly
         self.setup = self.record.setup or Setup()
-        redactor = Redactor(self.record.secrets, plan.spec.target)
         promise = self.record.check_options.get("--promise", plan.spec.promise)
         checked = replace(plan, spec=replace(plan.spec, promise=promise))
-        self.command, self.hide = public_command(checked, redactor), redactor.text
-        folder = self.record.folder
-        self.folder = folder.resolve() if folder.is_symlink() else folder
+        self.command = run_command(checked)
+        self.folder = Path(self.record.folder.resolve().name)
+
+    def _relative(self, words: str) -> str:
+        """Removes the place of the run's folder from paths, because the reader does not have it."""
+        nodes = "|".join(map(re.escape, self.plan.nodes))
+        words = words.replace(f"{self.record.folder.resolve()}/", "")
+        return re.sub(rf"(?<![\w./+-])/[\w./+-]*/(?=nodes/(?:{nodes})/)", "", words)
 
     @property
     def release(self) -> str:
@@ -102,19 +106,19 @@ class _Issue:
         return "\n\n".join(parts) + "\n"
 
     def _prose(self, words: str) -> str:
-        return markdown.prose(self.hide(words))
+        return markdown.prose(self._relative(words))
 
     def _list(self, items: Iterable[str]) -> str:
         return "\n".join(f"- {self._prose(it)}" for it in items if it)
 
     def _block(self, lines: Iterable[str], language: str = "text") -> str:
-        return markdown.block(self.hide("\n".join(lines)), language)
+        return markdown.block(self._relative("\n".join(lines)), language)
 
     def _summary(self) -> Iterator[str]:
         report, name, kind = self.report, self.plan.spec.target, finding(self.anomaly.kind)
         title = f"{self.plan.spec.subject(self.release or name)}: {kind}"
         yield f"# {self._prose(title)}"
-        yield markdown.prose(shorten(self.hide(self.record.ending.sentence), 1000))
+        yield markdown.prose(shorten(self._relative(self.record.ending.sentence), 1000))
         yield self._prose(report.level_line)
         if (check := report.failed_check) and check.description:
             yield f"**Expected:** {self._prose(check.description)}"
@@ -125,6 +129,8 @@ class _Issue:
 
     def _system(self) -> Iterator[str]:
         plan, setup, known = self.plan, self.setup, self.plan.versions
+        if plan.runtime == VM:
+            known = {**known, "kernel": setup.guest_kernel}
         programs = [f"{name} {it}" for name, it in known.items() if name not in _OF_HARNESS]
         rows = {
             "System": self.release or plan.spec.target,
@@ -132,7 +138,7 @@ class _Issue:
             "The servers run": ", ".join(setup.packages or (() if self.release else programs)),
             "The client uses": ", ".join(setup.drivers),
             "Test machine": ", ".join(
-                f"{it} {known[it]}" for it in ("kernel", "machine", "python") if it in known
+                f"{it} {known[it]}" for it in ("kernel", "machine", "python") if known.get(it)
             ),
         }
         yield "## System"
@@ -144,12 +150,9 @@ class _Issue:
             return
         if line := log_excerpt.version_line(self.record):
             yield "A server's log names this version:"
-            yield markdown.block(quoted(self.hide(line)))
+            yield markdown.block(quoted(self._relative(line)))
         elif plan.spec.client:
-            yield (
-                "The server did not report its version. To add it, let the client's `settings()` "
-                'return `{"server": "NAME VERSION"}`.'
-            )
+            yield "The server did not report its version."
 
     def _example(self) -> Iterator[str]:
         example, proof, anomaly = self.report.counterexample, self.report.proof, self.anomaly
@@ -179,14 +182,22 @@ class _Issue:
         yield self._block(_cut(faults))
         if any(it.nodes_with(Effect.POWER_LOST) for it in self.record.faults):
             yield "A power loss is simulated: it kills the server, and can undo unsynced changes."
-        causes = " ".join(self.report.causes)
-        yield self._list(
-            [it for it in self.record.ending.remarks if it not in causes][:MOST_REMARKS]
-        )
+        yield self._list(self._remarks()[:MOST_REMARKS])
         if curve := self.report.curve:
             yield self._prose(f"When it went wrong: {curve.sentence}")
             yield self._list(it for rise in curve.labelled for it in (rise.sentence, *rise.events))
             yield self._prose(curve.method)
+
+    def _remarks(self) -> list[str]:
+        """The remarks about the servers. Those of the checks, and options, concern the tester."""
+        of_checks = [result.figures.get(REMARK) for result in self.record.results]
+        causes = " ".join(self.report.causes)
+        advice = rf"(?<=\.) [^.”]*(?:{'|'.join(FLAGS.values())})\b[^.”]*\.$"
+        return [
+            re.sub(advice, "", remark)
+            for remark in self.record.ending.remarks
+            if remark not in causes and remark not in of_checks
+        ]
 
     def _frequency(self) -> Iterator[str]:
         # The run that found the violation says nothing about how often it repeats.
@@ -200,9 +211,7 @@ class _Issue:
         if self.plan.runtime in ("sim", VM):
             yield "This run is deterministic, so every replay has the violation."
         elif not counts or {*self.record.repeats.counts} == {SUITE}:
-            command = markdown.code(f"{folder_command('replay', self.folder)} --test-count 10")
-            doubt = "This can overstate the rate" if counts else "This is unknown"
-            yield f"{doubt}. {command} measures it, and adds the result here."
+            yield "This can overstate the rate." if counts else "This is unknown."
 
     def _reproduction(self) -> Iterator[str]:
         yield "## How to reproduce it"
@@ -213,7 +222,13 @@ class _Issue:
         clients = counted(len(self.plan.clients), "client")
         yield self._prose(f"With {tool}, which checks the answers to {clients}:")
         yield markdown.block(self.command, "sh")
-        if not self.plan.follows or self.plan.runtime == VM:
+        if self.plan.runtime == VM:
+            command = markdown.code(f"{folder_command('replay', self.folder)} --pack bug.zip")
+            yield (
+                "This makes a similar run. `harness replay bug.zip` repeats this one exactly. "
+                f"That file comes from {command}, and contains the servers with all their secrets."
+            )
+        elif not self.plan.follows:
             command = markdown.code(folder_command("replay", self.folder))
             yield f"This makes a similar run. The same faults and calls need the folder: {command}."
 
@@ -222,20 +237,18 @@ class _Issue:
         yield "## The smallest run"
         if repeats.smallest:
             yield self._block(_cut(repeats.steps))
-            yield f"{markdown.code(folder_command('replay', Path(repeats.smallest)))} repeats it."
+            folder = Path(Path(repeats.smallest).name)
+            yield f"{markdown.code(folder_command('replay', folder))} repeats it."
         elif self.plan.shrunk_from:
             yield self._block(_cut(steps.story(self.record, kept=False)))
         else:
-            yield (
-                f"This run has {self.report.counts.words()}. It was not made smaller. "
-                f"{markdown.code(folder_command('shrink', self.folder))} adds a smaller one here."
-            )
+            yield f"This run has {self.report.counts.words()}. It was not made smaller."
 
     def _logs(self) -> Iterator[str]:
         record = self.record
         at_ns = self.anomaly.at_ns or record.duration_ns
         nodes = sorted(record.logs, key=lambda it: it not in self.anomaly.nodes)
-        found = {it: log_excerpt.errors(record, it, at_ns, self.hide) for it in nodes}
+        found = {it: log_excerpt.errors(record, it, at_ns, self._relative) for it in nodes}
         yield "## Errors and warnings in the servers' logs"
         if not any(record.logs.values()):
             yield "The harness got no output from the servers."
@@ -269,7 +282,7 @@ class _Issue:
         if not spec.client:
             yield self._prose(f"The harness's own client for {spec.target} made the calls.")
         elif not any(it.part == CLIENT for it in self.setup.files):
-            yield f"The source of {markdown.code(self.hide(spec.client))} was not recorded."
+            yield f"The source of {markdown.code(spec.client)} was not recorded."
         yield from self._files(CLIENT)
 
     def _files(self, part: str) -> Iterator[str]:

@@ -12,6 +12,7 @@ from dataclasses import asdict
 
 from harness.core.explanation import Explanation
 from harness.core.extras import NOT_SHOWN
+from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult
@@ -32,6 +33,7 @@ def json_line(record: RunRecord) -> str:
     :func:`context_data`. The line has only ASCII characters, so values cannot control the
     terminal.
     """
+    record = public_record(record)
     counts = Counts(*record.history.outcomes())
     faults, noticed = record.faults, record.noticed
     path = report_path(record)

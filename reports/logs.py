@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from harness.core.effects import EffectSpan
 from harness.core.run import RunRecord
-from harness.core.settings import HIDDEN
 from harness.core.units import SECOND, show_ms
 from harness.reports.skewed_times import true_times
 
@@ -50,8 +49,6 @@ class Log:
 def of_node(record: RunRecord, node: str, at_ns: int | None) -> Log:
     """The log of a node. ``at_ns`` is the time of the violation, in run nanoseconds."""
     text, zero_ns, clock = record.logs[node], record.wall_ns, record.machine_clocks.get(node)
-    for secret in sorted(record.secrets, key=len, reverse=True):
-        text = text.replace(secret, HIDDEN)
     skews = [it for fault in record.faults for it in fault.spans(node=node) if it.skew]
     words = []
     if clock is not None:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.core.causes import Cause
+from harness.core.causes import TITLES, Cause
 from harness.core.circumstances import circumstances, culprit_of, restarted_by
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
+from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
@@ -137,16 +138,20 @@ class Report:
 
 
 def build(run: RunRecord | Report) -> Report:
-    """Creates the report of a run. If ``run`` is already a report, returns it unchanged."""
+    """Creates the report of a run, without secrets. A report is returned unchanged."""
     if isinstance(run, Report):
         return run
+    run = public_record(run)
     failed_check, anomaly, others = _pick(run.results)
     operations = run.history.operations
     during = (History(called_during(operations, [fault])) for fault in run.faults)
     proven = [fault for fault in run.faults if fault.took_effect.holds]
     attempt = run.extras.attempt
     cause = run.ending.cause or Cause()
-    found = (*map(clean, cause.evidence), *_needed_faults(run)) if anomaly else ()
+    # Suites name a cause by its title, even if it has no evidence beyond the violation.
+    title = TITLES.get(cause.id)
+    evidence = cause.evidence or ((f"{title[0].upper()}{title[1:]}.",) if title else ())
+    found = (*map(clean, evidence), *_needed_faults(run)) if anomaly else ()
     commands = commands_for(run, has_cause=bool(found))
     settings, unknown_settings = _settings(run)
     curve = example = None
@@ -333,7 +338,8 @@ def _notes(
             notes += strengths(record)
             if record.noticed is not None:
                 notes.append(noticed_words(record.noticed))
-            if anomaly and not found_causes and plan and (single or record.faults):
+            is_known = found_causes or (record.ending.cause and record.ending.cause.id)
+            if anomaly and not is_known and plan and (single or record.faults):
                 notes += _unclear_cause(commands)
             if plan and plan.promise:
                 notes.append(clean(f"{plan.spec.target} promises {plan.promise}."))

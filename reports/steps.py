@@ -7,7 +7,7 @@ from dataclasses import replace
 from harness.core.faults import FaultRecord
 from harness.core.operations import History, Operation, Outcome
 from harness.core.plan import Plan
-from harness.core.redaction import Redactor
+from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import show
@@ -17,6 +17,7 @@ from harness.reports.words import (
     clean,
     columns,
     counted,
+    fault_words,
     folder_command,
     instant,
     main_sentence,
@@ -36,6 +37,7 @@ def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
 
     Violations and their operations are marked with a cross. ``only_marked`` leaves out the rest.
     """
+    record = public_record(record)
     wrong = {n for result in record.results for it in result.anomalies for n in it.operations}
     calls = record.history.operations
     steps = [(it.start, 1, _operation(it, record.plan, wrong), it.index in wrong) for it in calls]
@@ -69,12 +71,6 @@ def story(record: RunRecord, *, kept: bool) -> tuple[str, ...]:
         found.append(f"report  {clean(path_words(record.folder / 'report.html'))}")
         found.append(f"again   {folder_command('replay', record.folder)}")
     return tuple(found)
-
-
-def public_story(record: RunRecord) -> tuple[str, ...]:
-    """The :func:`story` without secrets."""
-    redactor = Redactor(record.secrets)
-    return tuple(map(redactor.text, story(record, kept=False)))
 
 
 def faults(record: RunRecord) -> list[str]:
@@ -147,7 +143,7 @@ def _end(item: Operation) -> str:
 
 def _fault(fault: FaultRecord) -> tuple[str, str, str]:
     end = "" if fault.ended_ns is None else f", until {instant(fault.ended_ns)}"
-    words = shorten(f"{fault.kind} {fault.words}".rstrip())
+    words = shorten(fault_words(fault))
     return instant(_began(fault)), f"fault {clean(fault.id)}", f"{words}{end}"
 
 

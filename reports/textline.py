@@ -8,7 +8,7 @@ from harness.core.operations import FIRST_FINAL
 from harness.core.verdict import LaneSegment
 from harness.reports.counterexample import Counterexample, ShownOperation, decisive, segment_words
 from harness.reports.timescale import Need, Scale, scale
-from harness.reports.words import numeral, shorten
+from harness.reports.words import fault_words, numeral, shorten
 
 WIDTH = 78
 INDENT = 2
@@ -68,7 +68,7 @@ class _Drawing:
         if example.lane:
             lines.append(self._lane(place, head))
         for fault in example.faults:
-            words = f"during {fault.id} {fault.kind} {fault.words}"
+            words = f"during {fault.id} {fault_words(fault)}"
             lines.append(" " * head + shorten(words, WIDTH - head))
         return tuple(lines)
 

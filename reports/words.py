@@ -10,10 +10,11 @@ from decimal import Decimal
 from pathlib import Path
 
 from harness.core.events import JudgedSoFar
+from harness.core.faults import FaultRecord
 from harness.core.findings import finding
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Option, Plan, RunSpec
-from harness.core.redaction import Redactor
+from harness.core.public import public_spec
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, CheckResult, Verdict
@@ -197,14 +198,9 @@ def run_command(plan: Plan) -> str:
     return spec_command(replace(plan.spec, runtime=plan.runtime))
 
 
-def public_command(plan: Plan, redactor: Redactor) -> str:
-    """Like :func:`run_command`, but without secrets."""
-    return shlex.join(map(redactor.text, shlex.split(run_command(plan))))
-
-
 def spec_command(spec: RunSpec) -> str:
-    """The command that makes a run with this spec. Options with default values are left out."""
-    words = ["harness", "run"]
+    """The command that makes a run with this spec, without default values and secrets."""
+    spec, words = public_spec(spec), ["harness", "run"]
     for declared in fields(RunSpec):
         option: Option | None = declared.metadata.get("option")
         value = getattr(spec, declared.name)
@@ -241,7 +237,7 @@ def _arguments(option: Option, value: object) -> list[str]:
 
 def options_line(plan: Plan) -> str:
     """The first line of a run's output: the seed and the main options."""
-    spec = plan.spec
+    spec = public_spec(plan.spec)
     rate = f"{spec.rate:g} ops/s" if spec.rate else "as fast as possible"
     parts = [
         f"seed {spec.seed}",
@@ -263,6 +259,12 @@ def options_line(plan: Plan) -> str:
 def runtime_line(plan: Plan) -> str:
     """The second line of a run's output: the runtime, and why it was chosen."""
     return clean(plan.notes[0] if plan.notes else f"runtime {plan.runtime}: as requested")
+
+
+def fault_words(fault: FaultRecord) -> str:
+    """The kind and the description of a fault. A description may already name the kind."""
+    is_named = fault.kind in split_words(fault.words)[0].split()
+    return fault.words if is_named else f"{fault.kind} {fault.words}".rstrip()
 
 
 def split_words(words: str) -> tuple[str, str]:

@@ -3,6 +3,8 @@
 The program that reads a pipe may end, a terminal may close or stop reading, a disk may be full, and
 an encoding may lack a character. The run continues in each case, and its exit code is still the
 verdict.
+
+They also hide the known secrets, because drivers and the user's code print too.
 """
 
 from __future__ import annotations
@@ -17,6 +19,8 @@ from contextlib import contextmanager, suppress
 from queue import SimpleQueue
 from threading import Thread
 from typing import Any, TextIO, TypeAlias
+
+from harness.core.redaction import REMEMBERED, Redactor
 
 Pending: TypeAlias = SimpleQueue[tuple[int, bytes] | None]
 """A queue of pairs: a file descriptor, and data to write to it. None stops the writing thread."""
@@ -34,6 +38,14 @@ class _Descriptor(io.FileIO):
         content = bytes(data)
         self._pending.put((self.fileno(), content))
         return len(content)
+
+
+class _Stream(io.TextIOWrapper):
+    def write(self, text: str) -> int:
+        """Writes the text without known secrets. Numbers stay, so that JSON stays valid."""
+        secrets = (secret for secret in [*REMEMBERED] if not secret.isdigit())
+        super().write(Redactor(secrets).without_known(text))
+        return len(text)
 
 
 @contextmanager
@@ -79,7 +91,7 @@ def _open_closed() -> None:
 
 
 def _stream(number: int, like: TextIO | None, pending: Pending) -> TextIO:
-    return io.TextIOWrapper(
+    return _Stream(
         io.BufferedWriter(_Descriptor(number, pending)),
         encoding="utf-8" if like is None else like.encoding,
         errors="backslashreplace",

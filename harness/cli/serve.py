@@ -17,11 +17,13 @@ from harness.reports import html, index
 from harness.reports.model import build
 from harness.runs.judge.cause import with_cause
 from harness.store import is_run_folder, load_run
+from harness.store.sharing import is_shared
 
 if TYPE_CHECKING:
     from starlette.applications import Starlette
     from starlette.requests import Request
     from starlette.responses import Response
+    from starlette.types import Scope
 
 HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
 
@@ -52,7 +54,7 @@ def serve_command(out: Path, host: str, port: int) -> None:
 
 
 def make_app(out: Path, *, local: bool) -> Starlette:
-    """Creates the web application: the overview, the reports, and the files of all runs.
+    """Creates the web application: the overview, the reports, and the runs' public files.
 
     With ``local``, it only answers requests to ``localhost`` or ``127.0.0.1``. This stops other web
     sites from reading the pages through a DNS name that points to this machine.
@@ -64,6 +66,12 @@ def make_app(out: Path, *, local: bool) -> Starlette:
     from starlette.responses import HTMLResponse
     from starlette.routing import Mount, Route
     from starlette.staticfiles import StaticFiles
+
+    class PublicFiles(StaticFiles):
+        async def get_response(self, path: str, scope: Scope) -> Response:
+            if not is_shared(out / path, out):
+                raise HTTPException(404)
+            return await super().get_response(path, scope)
 
     def page(_: Request) -> Response:
         return HTMLResponse(index.render(index_of(out), out, live=True), headers=HEADERS)
@@ -88,7 +96,7 @@ def make_app(out: Path, *, local: bool) -> Starlette:
         routes=[
             Route("/", page),
             Route("/{run:path}/report.html", report),
-            Mount("/", StaticFiles(directory=out)),
+            Mount("/", PublicFiles(directory=out)),
         ],
         middleware=[
             Middleware(

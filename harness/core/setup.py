@@ -29,7 +29,7 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The content of setup.json. Only a run with a violation has the last four attributes.
+    """The content of setup.json. Only a run with a violation has commands and packages.
 
     Attributes:
         programs: the size and the time of each program that the first node ran, by its name.
@@ -37,6 +37,7 @@ class Setup:
         commands: how a supplied target started its first node.
         packages: the packages or images of the servers, with their versions.
         drivers: the Python packages that the client imports, with their versions.
+        guest_kernel: the release of the kernel in the emulated machine, if there was one.
         echoes: the file, offset and length at which the run's folder repeats a secret. So reports
             can hide it, although it is not stored here.
     """
@@ -48,6 +49,7 @@ class Setup:
     packages: tuple[str, ...] = ()
     drivers: tuple[str, ...] = ()
     echoes: tuple[tuple[str, int, int], ...] = ()
+    guest_kernel: str = ""
 
     def matches(self, other: Setup) -> bool:
         """Whether no file and no program has changed. A helper may run in only one of the runs."""

@@ -1,6 +1,7 @@
 """Derives the settings of the GitHub action's steps, and writes them as outputs of a step.
 
-``action.yml`` runs this module, and passes its inputs as environment variables.
+``action.yml`` runs this module, and passes its inputs as environment variables. After the suite,
+it passes the folder of the runs as an argument, and gets the patterns of the files to upload.
 
 Jobs share their known failures if they have the same config, artifact, folder and matrix values.
 GitHub accepts the name of an artifact only once in a workflow run. If the name is taken, the first
@@ -9,18 +10,21 @@ upload logs an error, and the action uploads the folder again as ``other-artifac
 
 from __future__ import annotations
 
+import glob
 import hashlib
 import json
 import os
 import platform
 import re
 import secrets
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.runs.plan.config import read_suite
+from harness.store.sharing import is_shared
 
 BUDGET = "10m"
 """The budget of a suite if neither the action's input nor the file has one."""
@@ -56,6 +60,14 @@ def settings(env: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def uploads(out: Path) -> dict[str, str]:
+    """Patterns for all files in ``out``, except those that may have secrets."""
+    private = (path for path in out.rglob("*") if path.is_file() and not is_shared(path, out))
+    # The upload follows links, such as `latest`.
+    left_out = sorted({*private, *filter(Path.is_symlink, out.rglob("*"))})
+    return {"paths": "\n!".join(glob.escape(str(path)) for path in (out, *left_out))}
+
+
 def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
     """A folder for runs that this job has not used yet, and whether this is the job's first use."""
     file = job_folder / "harness-outs"
@@ -81,10 +93,11 @@ def _digest(content: bytes) -> str:
 
 
 def _main() -> None:
+    outputs = uploads(Path(sys.argv[1])) if sys.argv[1:] else settings(os.environ)
     # With a delimiter, a line break in an input cannot begin another output.
     end = secrets.token_hex(8)
     with Path(os.environ["GITHUB_OUTPUT"]).open("a", encoding="utf-8") as file:
-        for name, value in settings(os.environ).items():
+        for name, value in outputs.items():
             file.write(f"{name}<<{end}\n{value}\n{end}\n")
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from harness.core.plan import RunSpec
+from harness.core.public import public_spec
 from harness.store.codec import parse
 from harness.suites.campaign import Combination, Example, Failure, Share
 from harness.suites.grouping import Group, Signs, group
@@ -21,6 +22,17 @@ RUNS = "from runs r join combinations c on c.number = r.combination"
 def spec_of(text: str) -> RunSpec:
     """Decodes a stored spec. Equal specs may have different texts, because versions add fields."""
     return parse(text.encode(), RunSpec, "results.sqlite")
+
+
+@lru_cache(maxsize=10_000)
+def _public_spec_of(text: str) -> RunSpec:
+    return public_spec(spec_of(text))
+
+
+def has_old_secrets(db: sqlite3.Connection) -> bool:
+    """Whether an earlier version has stored options with their secrets."""
+    rows = db.execute("select distinct spec from combinations").fetchall()
+    return any(_public_spec_of(text) != spec_of(text) for (text,) in rows)
 
 
 def tested_of(text: str) -> Tested | None:
@@ -121,7 +133,7 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         "where c.suite = ? and r.kind != '' order by r.at, r.seed",
         (suite,),
     )
-    runs = [_Failed(Signs(*row[:5]), spec_of(row[5]), *row[6:]) for row in rows]
+    runs = [_Failed(Signs(*row[:5]), _public_spec_of(row[5]), *row[6:]) for row in rows]
     groups = group(dict.fromkeys(it.signs for it in runs))
     conclusive: Counter[RunSpec] = Counter()
     for spec, count in db.execute(
@@ -129,6 +141,6 @@ def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
         "group by c.number",
         (suite,),
     ):
-        conclusive[spec_of(spec)] += count
+        conclusive[_public_spec_of(spec)] += count
     found = [(it, [run for run in runs if run.signs in it.signs]) for it in groups]
     return _Suite(tested_of(tested), found, conclusive)

@@ -2,6 +2,9 @@
 
 A run is identified by its seed and its combination of system, workload and faults. Each run has
 only one row. So a suite that was killed can continue with the runs that have no row yet.
+
+CI systems cache the file, so it has no secrets. Options with secrets are in the private files
+``secret-options/*.json``, which only ``--resume`` needs.
 """
 
 from __future__ import annotations
@@ -14,21 +17,25 @@ import sqlite3
 import tarfile
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure, FormatError, UsageError
+from harness.core.files import PRIVATE, replace_file
 from harness.core.plan import RunSpec
+from harness.core.public import has_secret, public, public_spec, redactor_for
+from harness.core.settings import HIDDEN
 from harness.core.stored_formats import STORED
 from harness.store.codec import to_json
-from harness.store.failures import RUNS, failures, spec_of, tested_of
+from harness.store.failures import RUNS, failures, has_old_secrets, spec_of, tested_of
 from harness.suites.campaign import Combination, Covered, Example, RunSummary, Suite
 from harness.suites.novelty import Tested
 
 FILE = "results.sqlite"
+SECRET_OPTIONS = "secret-options"
 LOCK = ".suite"
 """The lock file of a folder of runs. Only the process that holds the lock writes results."""
 
@@ -110,6 +117,9 @@ class Results:
                     self._db.execute("pragma journal_mode=wal")
                     self._db.execute("pragma synchronous=normal")
                     _convert(self._db, version)
+                    if has_old_secrets(self._db):
+                        for file in out.glob(f"{FILE}*"):
+                            file.chmod(PRIVATE)
                 elif version < STORED[FILE].version:
                     copy = opened.enter_context(closing(sqlite3.connect(":memory:")))
                     self._db.backup(copy)
@@ -139,13 +149,16 @@ class Results:
 
         ``explores`` has the user's options if the suite chooses its combinations while it runs.
         """
-        texts = (to_json(it).decode() if it else "" for it in (tested, explores))
+        shown = explores and public_spec(explores)
+        texts = (to_json(part).decode() if part else "" for part in (tested, shown))
         with self._db:
             number = self._db.execute(
                 "insert into suites (began, seed, seeds, tested, explores) values (?, ?, ?, ?, ?)",
                 (_now(), seed, seeds, *texts),
             ).lastrowid
             assert number is not None
+            if explores:
+                self._keep_secrets(f"suite-{number}", explores)
             for it in combinations:
                 self.add_combination(number, it)
         return number
@@ -153,16 +166,34 @@ class Results:
     def add_combination(self, suite: int, it: Combination) -> int:
         """Adds a combination and returns its number. It is committed with the next run."""
         query = "insert into combinations (suite, system, spec, options) values (?, ?, ?, ?)"
-        values = (suite, it.spec.target, to_json(it.spec).decode(), it.options)
+        options = redactor_for(it.spec).command(it.options)
+        values = (suite, it.spec.target, to_json(public_spec(it.spec)).decode(), options)
         number = self._db.execute(query, values).lastrowid
         assert number is not None
+        self._keep_secrets(f"combination-{number}", it.spec)
         return number
+
+    def _keep_secrets(self, name: str, spec: RunSpec) -> None:
+        path = self._out / SECRET_OPTIONS / f"{name}.json"
+        path.unlink(missing_ok=True)  # The user may have removed only the database.
+        if has_secret(spec):
+            path.parent.mkdir(exist_ok=True)
+            replace_file(path, to_json(spec), private=True)
+
+    def _with_secrets(self, name: str, text: str) -> RunSpec:
+        """The options with which runs are made. ``text`` is their entry in the database."""
+        if HIDDEN not in text:
+            return spec_of(text)
+        path = self._out / SECRET_OPTIONS / f"{name}.json"
+        if not path.exists():
+            raise UsageError(f"{path} with the suite's secrets is missing. Start a new suite.")
+        return spec_of(path.read_text())
 
     def explores(self, suite: int) -> RunSpec | None:
         """The user's options, if the suite chooses its own combinations."""
         query = "select explores from suites where number = ?"
         (text,) = self._db.execute(query, (suite,)).fetchone()
-        return spec_of(text) if text else None
+        return self._with_secrets(f"suite-{suite}", text) if text else None
 
     def set_hints(self, suite: int, hints: Sequence[str]) -> None:
         """Stores what such a suite cannot test."""
@@ -199,6 +230,11 @@ class Results:
 
     def combinations(self, suite: int) -> dict[int, Combination]:
         """The combinations of a suite by number, each with the outcomes of its runs so far."""
+        return self._combinations(suite, self._with_secrets)
+
+    def _combinations(
+        self, suite: int, decode: Callable[[str, str], RunSpec]
+    ) -> dict[int, Combination]:
         planned = len(self.seeds(suite))
         query = "select number, spec, options from combinations where suite = ? order by number"
         words = (
@@ -210,7 +246,9 @@ class Results:
             rows = self._db.execute(words, (number,)).fetchall()
             counts = {word: count for word, count, _ in rows}
             seconds = {word: wall_s for word, _, wall_s in rows}
-            found[number] = Combination(spec_of(spec), options, planned, counts, seconds)
+            found[number] = Combination(
+                decode(f"combination-{number}", spec), options, planned, counts, seconds
+            )
         return found
 
     def has(self, combination: int, seed: int) -> bool:
@@ -246,6 +284,9 @@ class Results:
             "operations": tried.operations,
         }
         row |= {name: getattr(tried, name) for name in _SUMMARY}
+        if tried.exit_code or tried.before:
+            redactor = redactor_for(tried.spec)
+            row |= public({"sentence": tried.sentence, "before": tried.before}, redactor)
         names, values = ", ".join(row), ", ".join(f":{name}" for name in row)
         with self._db:
             self._db.execute(f"insert or ignore into runs ({names}) values ({values})", row)
@@ -255,9 +296,9 @@ class Results:
 
         Violations come before other failures. Within each of these groups, new failures come first.
         """
-        query = "select began, ended, tested, hints from suites where number = ?"
-        began, ended, tested, hints = self._db.execute(query, (number,)).fetchone()
-        combinations = self.combinations(number)
+        query = "select began, ended, tested, hints, explores from suites where number = ?"
+        began, ended, tested, hints, explores = self._db.execute(query, (number,)).fetchone()
+        combinations = self._combinations(number, lambda _, text: spec_of(text))
         found = sorted(
             failures(self._db, number, combinations),
             key=lambda it: (it.word != "invalid", not it.new, -it.share.found),
@@ -271,7 +312,7 @@ class Results:
             for spec, seed, problem, folder in self._db.execute(query, (number, AGAIN))
         )
         every = tuple(combinations.values())
-        covered = self._covered(number, hints) if self.explores(number) else None
+        covered = self._covered(number, hints) if explores else None
         return Suite(number, began, ended, every, tuple(found), again, tested_of(tested), covered)
 
     def _covered(self, suite: int, hints: str) -> Covered:
@@ -343,6 +384,7 @@ def unpack(packed: bytes, folder: Path) -> None:
         for member in (it for it in file if it.isfile() or it.islnk()):
             path = half / (half / member.name).resolve().relative_to(half.resolve())
             path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch(PRIVATE if member.mode == PRIVATE else 0o666)
             with path.open("wb") as copy:
                 shutil.copyfileobj(file.extractfile(member) or io.BytesIO(), copy)
     shutil.rmtree(folder, ignore_errors=True)

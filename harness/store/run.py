@@ -27,8 +27,10 @@ from harness.core.events import (
     RunEvent,
     ViolationNoticed,
 )
+from harness.core.files import replace_file as replace_file  # noqa: PLC0414
 from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
+from harness.core.public import has_secret
 from harness.core.run import Ending
 from harness.core.stored_formats import STORED
 from harness.core.verdict import CheckResult
@@ -94,7 +96,7 @@ class RunFolder:
         """Writes plan.json. The new functions of the workload follow with the next meta.json."""
         self.meta = replace(self.meta, functions=tuple(functions))
         self._nodes = plan.nodes
-        _save(self.path / PLAN, plan.allowed(False))
+        _save(self.path / PLAN, plan.allowed(False), private=has_secret(plan.spec))
 
     def _begin(self, load: LoadBegan) -> None:
         """Opens the ``.jsonl`` files when the load begins.
@@ -187,15 +189,8 @@ def save_judgement(
     _save(folder / VERDICT, Judgement(version, ending, tuple(results), digest, names_nodes=True))
 
 
-def _save(path: Path, content: object) -> None:
-    replace_file(path, to_json(content, format=path.name, indent=True))
-
-
-def replace_file(path: Path, content: bytes) -> None:
-    """Replaces a file in one step, so that a reader never sees half of it."""
-    half = path.with_name(f".{path.name}.{os.getpid()}")
-    half.write_bytes(content)
-    half.replace(path)
+def _save(path: Path, content: object, *, private: bool = False) -> None:
+    replace_file(path, to_json(content, format=path.name, indent=True), private=private)
 
 
 def _create_unique(parent: Path, name: str) -> Path:

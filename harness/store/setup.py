@@ -7,10 +7,11 @@ from contextlib import suppress
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
+from harness.core.files import replace_file
+from harness.core.private_files import raw_files
 from harness.core.setup import Repeats, Setup
 from harness.store.codec import to_json
-from harness.store.layout import FAULTS, HISTORY, LOG, META, NODES, PLAN, REPEATS, SETUP
-from harness.store.run import replace_file
+from harness.store.layout import PLAN, REPEATS, SETUP, VERDICT
 
 
 def save(folder: Path, content: Setup | Repeats) -> None:
@@ -37,14 +38,15 @@ def find_echoes(folder: Path, secrets: Collection[str]) -> Iterator[tuple[str, i
 
 def read_echoes(folder: Path, setup: Setup) -> Iterator[str]:
     """The secrets that :func:`find_echoes` has found."""
+    files = _recorded(folder) if setup.echoes else {}
     for name, offset, length in setup.echoes:
-        with suppress(OSError, KeyError), _recorded(folder)[name].open("rb") as file:
+        with suppress(OSError, KeyError), files[name].open("rb") as file:
             file.seek(offset)
             if secret := file.read(length):
                 yield secret.decode(errors="replace")
 
 
 def _recorded(folder: Path) -> dict[str, Path]:
-    logs = sorted(folder.glob(f"{NODES}/*/{LOG}"))
-    paths = (*logs, *(folder / it for it in (HISTORY, FAULTS, META, PLAN)))
-    return {str(it.relative_to(folder)): it for it in paths}
+    """The files of a run by name. The plan is the last one, because ``shrink`` rewrites it."""
+    paths = sorted(raw_files(folder), key=lambda path: path.name == PLAN)
+    return {str(path.relative_to(folder)): path for path in paths if path.name != VERDICT}

@@ -157,7 +157,11 @@ class Job:
             raise StepFailed("The artifact name is not valid.")
         if (self.run, name) in self.github.artifacts:
             raise StepFailed("An artifact with this name already exists on the workflow run.")
-        if files := self._files(path):
+        wanted, *excluded = path.split("\n!")
+        left_out = {name for pattern in excluded for name in self._files(pattern)}
+        if files := {
+            name: data for name, data in self._files(wanted).items() if name not in left_out
+        }:
             self.github.artifacts[self.run, name] = files
 
     def _files(self, pattern: str) -> dict[str, bytes]:

@@ -38,7 +38,12 @@ out = "results"
 EMPTY = {"harness.toml": ""}
 
 PROGRAMS = {
-    "python": f'exec {sys.executable} "$@"',
+    # Like the builds of setup-python outside their usual folder, it needs help to find libpython.
+    "python": f"""
+        [ "${{LD_LIBRARY_PATH%%:*}}" = "${{0%/bin/python}}/lib" ] || exit 127
+        if [ "$3" = pip ]; then shift 3; exec "${{0%/*}}/pip" "$@"; fi
+        exec {sys.executable} "$@"
+    """,
     "cargo": "exit 127",
     "pip": """
         echo "pip $*"
@@ -46,6 +51,7 @@ PROGRAMS = {
     """,
     # Prints its arguments, and adds a line to the results.
     "harness": """
+        [ "${LD_LIBRARY_PATH%%:*}" = "${0%/bin/harness}/lib" ] || exit 127
         printf '<%s>' "$@"
         mkdir -p "${2#--out=}"
         echo "$MARK" >>"${2#--out=}/results.sqlite"
@@ -154,6 +160,8 @@ def test_drivers_are_installed_and_the_job_keeps_its_python(github: GitHub) -> N
     assert f"{ROOT}[systems]" in job.log and "\npymongo>=4\n-r more.txt\n" in job.log
     added = Path(Path(job.env["GITHUB_PATH"]).read_text().strip())
     assert (job.env["PATH"], [it.name for it in added.iterdir()]) == (path, ["harness"])
+    later = subprocess.check_output([added / "harness", "a b", "c"], env=job.env, cwd=job.workspace)
+    assert later == b"<a b><c>"
 
 
 def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.checker.causes.likely import likely_cause
+from harness.core.public import public, redactor_for
 from harness.core.run import RunRecord
 from harness.core.verdict import gravest
 
@@ -18,6 +19,8 @@ def with_cause(record: RunRecord, *, store: bool = False) -> RunRecord:
     if record.ending.cause is not None or not gravest(record.results):
         return record
     cause = record.extras.attempt("likely cause", lambda: likely_cause(record), None)
+    if record.plan:
+        cause = public(cause, redactor_for(record.plan.spec, record.secrets))
     ending = replace(record.ending, cause=cause)
     if store:
         from harness.store.run import save_judgement  # Checking a file does not need the store.

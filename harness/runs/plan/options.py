@@ -22,6 +22,7 @@ from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
 from harness.runs.plan import plugins
 from harness.runs.plan.hosting import is_unmanaged
+from harness.runs.plan.user_files import learn_secrets
 from harness.target.adapters.custom.user_client import has_only_transactions
 from harness.target.adapters.sql.url import without_password
 
@@ -67,7 +68,9 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
         values["nodes"] = len(values["hosts"])
     if isinstance(values.get("nodes"), tuple):
         values |= {"nodes": len(values["nodes"]), "names": values["nodes"]}
-    spec = _with_defaults(_with_application(RunSpec(**values, given=given)))
+    spec = RunSpec(**values, given=given)
+    learn_secrets(spec)  # An error in the user's files may quote them.
+    spec = _with_defaults(_with_application(spec))
     if not spec.time_limit_s:
         raise UsageError("--time-limit must be more than 0")
     if spec.election_timeout_ms and len(spec.election_timeout_ms) not in (2, spec.nodes):

@@ -56,7 +56,7 @@ def note_shrunk(original: RunRecord, smallest: RunRecord, share: Share | None) -
     _store(smallest, _with(Repeats(), REPLAYS, share))
     if _is_same_system(original, smallest):
         repeats = _with(original.repeats, SHRUNK, share)
-        folder, story = clean(path_words(smallest.folder)), steps.public_story(smallest)
+        folder, story = clean(path_words(smallest.folder)), steps.story(smallest, kept=False)
         _store(original, replace(repeats, smallest=folder, steps=story))
 
 

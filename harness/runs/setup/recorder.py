@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 import time
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from harness.core.events import LoadBegan, RunEvent
-from harness.core.plan import Plan
-from harness.core.redaction import Redactor
+from harness.core.plan import VM, Plan
+from harness.core.private_files import protect
+from harness.core.public import public
+from harness.core.redaction import REMEMBERED, Redactor
 from harness.core.run import RunRecord
 from harness.core.setup import CLIENT, Setup
 from harness.core.verdict import ExitCode
-from harness.reports.words import public_command
+from harness.runs.plan.user_files import learn_secrets
 from harness.runs.setup import packages
-from harness.runs.setup.files import files_of
 from harness.store.layout import LOG, NODES
+from harness.store.run import save_judgement
 from harness.store.setup import find_echoes, read_echoes, save
 
 
@@ -26,7 +28,8 @@ class SetupRecorder:
 
     def __init__(self, plan: Plan, folder: Path, *, simulated: bool) -> None:
         self._plan, self._folder, self._simulated = plan, folder, simulated
-        self._files = files_of(plan.spec)
+        self._files, self._redactor = learn_secrets(plan.spec)
+        REMEMBERED.update(self._redactor.known)
         self._processes: list[packages.Process] = []
         self._wall_ns: int | None = None
 
@@ -38,14 +41,16 @@ class SetupRecorder:
             self._processes = [*packages.writers_of(log)]
 
     def added_to(self, record: RunRecord) -> RunRecord:
-        """Stores the set-up, and returns the record with it."""
+        """Stores the set-up, and returns the record with it. Its verdict loses all secrets."""
         if self._simulated and not self._files:
             return record
-        redactor = Redactor(public=self._plan.spec.target)
-        redactor.learn(os.environ)
-        public_command(self._plan, redactor)
-        for file in self._files:  # A later file may name a secret that an earlier one only uses.
-            file.source(redactor)
+        redactor = self._redactor
+        with suppress(OSError):  # In this file, Compose has filled in the variables.
+            redactor.configuration((self._folder / "compose.json").read_text())
+        REMEMBERED.update(redactor.known)
+        ending, results = public((record.ending, record.results), redactor)
+        if (ending, results) != (record.ending, record.results):
+            save_judgement(self._folder, ending, results, record.digest)
         setup = Setup(
             tuple(it.source(redactor) for it in self._files),
             {ascii(it.program.name)[1:-1]: it.stamp for it in self._processes},
@@ -53,11 +58,19 @@ class SetupRecorder:
         )
         if record.ending.exit_code is ExitCode.VIOLATION:
             setup = self._in_full(setup, redactor)
+        setup = replace(setup, echoes=tuple(find_echoes(self._folder, redactor.known)))
         save(self._folder, setup)
-        secrets = tuple(read_echoes(self._folder, setup))
-        return replace(
-            record, setup=setup, secrets=secrets, wall_ns=record.wall_ns or setup.wall_ns
+        record = replace(
+            record,
+            ending=ending,
+            results=results,
+            setup=setup,
+            secrets=tuple(read_echoes(self._folder, setup)),
+            wall_ns=record.wall_ns or setup.wall_ns,
         )
+        if not self._simulated:
+            protect(record)
+        return record
 
     def _in_full(self, setup: Setup, redactor: Redactor) -> Setup:
         spec = self._plan.spec
@@ -73,5 +86,10 @@ class SetupRecorder:
             commands=tuple(map(redactor.text, commands)),
             packages=tuple(dict.fromkeys((*images, *packages.of_processes(self._processes)))),
             drivers=tuple(packages.of_modules(modules)),
-            echoes=tuple(find_echoes(self._folder, redactor.known)),
+            guest_kernel=self._guest_kernel() if self._plan.runtime == VM else "",
         )
+
+    def _guest_kernel(self) -> str:
+        from harness.runs.vm.recipe import Recipe  # Other runs start sooner without it.
+
+        return Path(Recipe.load(self._folder).start[0]).name

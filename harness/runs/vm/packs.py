@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import stat
 import zlib
 from pathlib import Path
 from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
 
 from harness.core.errors import FormatError, UsageError
+from harness.core.files import PRIVATE
 from harness.runs.vm.recipe import FILE, Recipe
 from harness.runs.vm.replay import needed_files
 from harness.runtime.vm import cache
@@ -15,11 +17,12 @@ RUN, INPUTS = "run/", "inputs/"
 
 
 def pack(folder: Path, file: Path) -> None:
-    """Writes a pack. Raises UsageError if the file exists or cannot be created."""
+    """Writes a private pack. Raises UsageError if the file exists or cannot be created."""
     members = {INPUTS + it.name: it for it in needed_files(Recipe.load(folder))}
     members |= {f"{RUN}{it.relative_to(folder)}": it for it in folder.rglob("*") if it.is_file()}
     try:
-        archive = ZipFile(file, "x", ZIP_DEFLATED, compresslevel=3, strict_timestamps=False)
+        file.touch(PRIVATE, exist_ok=False)
+        archive = ZipFile(file, "w", ZIP_DEFLATED, compresslevel=3, strict_timestamps=False)
     except OSError as error:
         raise UsageError(f"{file}: {error.strerror}. Pass another name to --pack.") from error
     try:
@@ -40,7 +43,9 @@ def unpack(file: Path, out: Path) -> Path:
                 if name.startswith(INPUTS):
                     cache.keep(archive.read(name))
                 elif not (parent / name).exists():
-                    archive.extract(name, parent)
+                    path = Path(archive.extract(name, parent))
+                    if stat.S_IMODE(archive.getinfo(name).external_attr >> 16) == PRIVATE:
+                        path.chmod(PRIVATE)
     except (BadZipFile, KeyError, EOFError, zlib.error) as error:
         raise FormatError(f"{file} is not a complete file of `harness replay --pack`.") from error
     return parent / RUN

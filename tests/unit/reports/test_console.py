@@ -102,6 +102,14 @@ def output_of(record: RunRecord, stream: Utf8, **env: str) -> str:
     return stream.getvalue()
 
 
+def test_a_fault_that_was_not_injected_has_one_line() -> None:
+    stream, failed = Utf8(), replace(FAULTS[0], began_ns=None, ended_ns=None, error="no leader")
+    console = Console(stream)
+    for fault in (failed, replace(failed, ended_ns=1)):
+        console(FaultChanged(0, fault))
+    assert len(stream.getvalue().splitlines()) == 1
+
+
 def test_plain_lines() -> None:
     golden.check("stale-read.console.txt", output_of(records.stale_read(), Utf8()))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 from dataclasses import replace
@@ -71,7 +72,7 @@ def test_the_files_are_shown_as_they_were_and_without_secrets(
     server = "sh start.sh cluster.key sesame-5 --password 'sesame 4'"
     run = recorded(FILES, server=server, client="client.py")
     text = issue.text(build(run))
-    assert "sesame" not in logs.of_node(run, "n1", None).text
+    assert "sesame" not in logs.of_node(build(run).record, "n1", None).text
     assert "sesame" not in text + Path("run/setup.json").read_text()
     golden.check("issue.txt", text)
 
@@ -88,6 +89,23 @@ def test_compose_gives_its_images_and_mounted_files_but_not_its_variables() -> N
     text = issue.text(build(recorded(files, compose="compose.yml")))
     assert all(it in text for it in ("shop:1.2", "sync = true", "last 667 lines"))
     assert "sesame" not in text
+
+
+def test_the_text_has_nothing_that_only_concerns_the_tester() -> None:
+    run, outage = records.stale_read(), "It overlaps an overload."
+    remarks = (outage, "n1 lost /out/a/nodes/n1/id. To look for other bugs, pass --settled.")
+    run = replace(
+        run,
+        folder=Path("/out/b"),
+        plan=replace(records.PLAN, runtime="vm", versions={"kernel": "7.7-host"}),
+        setup=Setup(guest_kernel="6.1-guest"),
+        faults=(replace(run.faults[0], kind="power", words="n1 power lost"),),
+        results=tuple(replace(result, figures={"remark": outage}) for result in run.results),
+        ending=replace(run.ending, remarks=remarks),
+    )
+    text = issue.text(build(run))
+    assert not re.findall("overload|settled|/out|7.7-host|power n1 power", text)
+    assert all(part in text for part in ("lost nodes/n1/id.", "6.1-guest", "--pack"))
 
 
 def test_the_title_has_the_version_that_the_client_reports() -> None:
@@ -140,7 +158,7 @@ def test_a_crash_is_quoted_with_its_stack_and_noise_only_once() -> None:
 def test_the_finding_alone_is_no_measurement() -> None:
     for way, tried, measured in ((SEEDS, 1, False), (SUITE, 2, False), (SEEDS, 2, True)):
         run = replace(records.stale_read(), repeats=Repeats({way: (1, tried)}))
-        assert ("--test-count 10" in issue.text(build(run))) is not measured
+        assert bool(re.search("is unknown|can overstate", issue.text(build(run)))) is not measured
 
 
 def test_only_conclusive_replays_of_the_same_system_count(tmp_path: Path) -> None:

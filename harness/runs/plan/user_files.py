@@ -16,8 +16,10 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.core.files import is_private
 from harness.core.plan import RunSpec
-from harness.core.redaction import NAME, Redactor
+from harness.core.public import redactor_for
+from harness.core.redaction import NAME, PLAIN, REMEMBERED, Redactor
 from harness.core.setup import CLIENT, SERVER, Source
 from harness.reports.words import clean, path_words
 from harness.runs.plan.plugins import CLIENT_CLASSES
@@ -29,6 +31,11 @@ LONGEST = 16_000
 LARGEST_BYTES = 200_000
 
 _OWN_SOURCE = "it is source code of the server"
+_OWNER_ONLY = "only its owner may read it"
+_KEY = re.compile(
+    r"""(?m)(?:^|[\s=:"'])(?=[^\s="']*[A-Za-z]-?\d)([^\s=:"'()]{8,}=*)(?=["']|\s*$)"""
+)
+"""A value with letters and digits. In a private file, it counts as a secret under any name."""
 _CODE = re.compile(r"\.(py|[cm]?js|ts|go|rs|java|kt|rb|php|cs|c|cc|cpp|lua|pl|exs?|clj)")
 _CONFIGURATION = re.compile(
     r".*\.((ba)?sh|conf|config|cfg|cnf|ini|toml|ya?ml|json|xml|hcl|properties|sql)(\.\w+)?"
@@ -58,13 +65,26 @@ class File:
         hide = redactor.code if _CODE.fullmatch(self.path.suffix) else redactor.configuration
         name, text = clean(path_words(self.path)), hide(self.text)
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
-        if self.left_out == _OWN_SOURCE:
+        if self.left_out == _OWNER_ONLY:
+            for value in (self.text.strip(), *_KEY.findall(self.text)):
+                redactor.learn({"secret": value})
+        if self.left_out in (_OWN_SOURCE, _OWNER_ONLY):
             return Source(name, self.part, left_out=self.left_out, digest=digest)
         if self.left_out:
             redactor.learn({"secret": self.text.strip()})
             return Source(name, self.part, left_out=self.left_out)
         kept = text if len(text) <= LONGEST else text[: text.rfind("\n", 0, LONGEST) + 1]
         return Source(name, self.part, kept, len(text[len(kept) :].splitlines()), digest=digest)
+
+
+def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
+    """The files of a run, and a redactor with its secrets. This process never prints these."""
+    files, redactor = files_of(spec), redactor_for(spec)
+    for file in files:
+        file.source(redactor)
+    # A plain word may still turn out to be the name of the system.
+    REMEMBERED.update(secret for secret in redactor.known if not PLAIN.fullmatch(secret))
+    return files, redactor
 
 
 def files_of(spec: RunSpec) -> list[File]:
@@ -105,7 +125,7 @@ def _with_neighbours(paths: list[Path], part: str) -> Iterator[File]:
             if part == SERVER and path not in named and _CODE.fullmatch(path.suffix):
                 file = replace(file, left_out=file.left_out or _OWN_SOURCE)
             yield file
-            paths += () if file.left_out else _neighbours(file)
+            paths += _neighbours(file) if file.left_out in ("", _OWNER_ONLY) else ()
 
 
 def _neighbours(file: File) -> Iterator[Path]:
@@ -133,6 +153,8 @@ def _read(path: Path, part: str) -> File | None:
     if len(raw) > LARGEST_BYTES:
         return File(path, part, "", f"it has more than {LARGEST_BYTES:,} bytes")
     text = raw.decode(errors="replace").replace("\r\n", "\n")
+    if is_private(path):
+        return File(path, part, text, _OWNER_ONLY)
     known = _CODE.fullmatch(path.suffix) or _CONFIGURATION.fullmatch(path.name) or text[:2] == "#!"
     private = (
         not known

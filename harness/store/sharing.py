@@ -1,0 +1,17 @@
+"""Decides which files in a folder of runs may be uploaded or served."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.core.files import is_private
+from harness.store.layout import SETUP
+from harness.store.load import is_run_folder
+
+
+def is_shared(path: Path, out: Path) -> bool:
+    """False for a private file, and for a run that has not been searched for secrets yet."""
+    folders = (folder for folder in path.parents if folder.is_relative_to(out))
+    runs = filter(is_run_folder, folders)
+    searched = all((run / "report.html").exists() or (run / SETUP).exists() for run in runs)
+    return searched and not is_private(path)
