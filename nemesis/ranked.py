@@ -99,7 +99,8 @@ def ranked(
     The ``favoured`` faults are strong for the workload, and share every third period.
     """
 
-    named = [it for it in variants if it not in spec.optional]
+    asked = (fault.partition(":")[0] for fault in spec.nemeses)  # once for each named variant
+    named = [name for name in asked if name in variants and name not in spec.optional]
     spared = () if "disk" in spec.asked_nemeses else {*DAMAGE} - {*spec.nemeses}
 
     def allows(fault: str) -> bool:

@@ -15,6 +15,7 @@ from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.planner import fault_time, log_uniform
 from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.variants import turns_of
 
 ROOM_MS = 600
 """A branch needs this much time before the end of the faults."""
@@ -106,10 +107,10 @@ def _at_branch(
         free_ns[step.fault.kind] = end_ns + SHORTEST_NS
         numbers[step.fault.kind] += 1
         yield replace(step, duration_ns=end_ns - step.at_ns)
-    for asked in spec.nemeses:
-        name, variant = variant_of(asked)
-        steps = nemeses[name].plan(rng, spec.node_names, load_ns, variant, spec.intensity)
-        first_ns = soon(100) if asked == branch.added else soon(100) + rng.randrange(SECOND)
+    for name, turns in turns_of(spec, nemeses).items():
+        steps = turns.plan(rng, load_ns, turns.label)
+        is_added = name == variant_of(branch.added or "")[0]
+        first_ns = soon(100) if is_added else soon(100) + rng.randrange(SECOND)
         first_ns = min(first_ns // MILLISECOND * MILLISECOND, last_ns - SHORTEST_NS)
         shift_ns = max(first_ns, free_ns.get(name, 0)) - (steps[0].at_ns if steps else 0)
         for number, step in enumerate(steps, numbers[name] + 1):

@@ -18,6 +18,7 @@ from harness.nemesis.ranked import DRAWN_FOR_NS, ranked
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import before, branched
 from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.variants import turns_of
 from harness.runs.plan.workload import workload_kind
 
 
@@ -25,13 +26,13 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
     """Creates the nemeses of a run. The keys are their names without variants.
 
     Raises:
-        UsageError: an unknown name or variant, or a nemesis that is named twice.
+        UsageError: an unknown name or variant, or one that is named twice.
     """
     made: dict[str, Nemesis] = {}
     for name in names:
         family, variant = variant_of(name)
-        if family in made:
-            raise UsageError(f"nemesis {family!r} is named twice")
+        if names.count(name) > 1:
+            raise UsageError(f"nemesis {name!r} is named twice")
         nemesis = plugins.nemesis(family)
         if variant is not None and variant not in nemesis.variants:
             raise unknown("nemesis", name, [f"{family}:{item}" for item in nemesis.variants])
@@ -55,11 +56,12 @@ def make_schedule(
     if spec.branches:
         return branched(make_schedule(before(spec, 0), nemeses, refusal), spec, nemeses)
     load_ns = round(spec.time_limit_s * SECOND)
-    variants = dict(map(variant_of, spec.nemeses))
+    turns = turns_of(spec, nemeses)
+    variants = {name: turns[name].label for name in turns}
     streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
 
     def plan(name: str, variant: str | None, load_ns: int = load_ns) -> tuple[FaultStep, ...]:
-        return nemeses[name].plan(streams[name], spec.node_names, load_ns, variant, spec.intensity)
+        return turns[name].plan(streams[name], load_ns, variant)
 
     def is_possible(name: str, variant: str) -> bool:
         nemesis, fault = nemeses[name], f"{name}:{variant}"
@@ -81,7 +83,10 @@ def make_schedule(
     else:
         steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses)
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
-    return thinned(rng, (*steps, *own), spec.intensity) if own else steps
+    steps = thinned(rng, (*steps, *own), spec.intensity) if own else steps
+    for name, stream in streams.items():
+        steps = turns[name].completed(steps, stream, load_ns)
+    return steps
 
 
 def can_plan(spec: RunSpec, names: tuple[str, ...]) -> bool:

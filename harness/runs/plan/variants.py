@@ -1,0 +1,60 @@
+"""Lets several named variants of one nemesis take turns, as in ``disk:io-error,disk:full``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import cycle
+from random import Random
+
+from harness.core.faults import FaultStep
+from harness.core.plan import RunSpec
+from harness.core.protocols import Nemesis
+from harness.core.units import MILLISECOND
+from harness.nemesis.combined import numbered
+from harness.runs.plan.plugins import variant_of
+
+
+class Turns:
+    """Plans the faults of one nemesis. None among ``variants`` stands for its usual variants."""
+
+    def __init__(self, nemesis: Nemesis, variants: Sequence[str | None], spec: RunSpec) -> None:
+        self._nemesis, self._variants, self._spec = nemesis, variants, spec
+        self._turns = cycle(variants)
+        self.label = variants[0] if len(variants) == 1 else ",".join(map(str, variants))
+        """The only variant, or a text that equals no variant. So schedules prefer none."""
+
+    def plan(self, rng: Random, load_ns: int, variant: str | None) -> tuple[FaultStep, ...]:
+        """The faults of one variant or, for :attr:`label`, those of all variants in turn."""
+        spec = self._spec
+        if variant != self.label or len(self._variants) == 1:
+            return self._nemesis.plan(rng, spec.node_names, load_ns, variant, spec.intensity)
+        seed = rng.getrandbits(64)  # With the same seed, all plans have the same times.
+        plans = {named: self.plan(Random(seed), load_ns, named) for named in self._variants}
+        places = range(min(map(len, plans.values())))
+        return tuple(plans[next(self._turns)][place] for place in places)
+
+    def completed(
+        self, schedule: tuple[FaultStep, ...], rng: Random, load_ns: int
+    ) -> tuple[FaultStep, ...]:
+        """Lets the variants that had no turn share the time of this nemesis's last fault."""
+        own = [step for step in schedule if step.fault.kind == self._nemesis.name]
+        missing = self._variants[len(own) :]
+        if not own or not missing:
+            return schedule
+        last = own[-1]
+        sharing = [last, *(self.plan(rng, load_ns, variant)[0] for variant in missing)]
+        share_ms = last.duration_ns // MILLISECOND // len(sharing)
+        steps = [step for step in schedule if step is not last]
+        for place, step in enumerate(sharing):
+            at_ns = last.at_ns + place * share_ms * MILLISECOND
+            steps.append(replace(step, at_ns=at_ns, duration_ns=share_ms * 3 // 4 * MILLISECOND))
+        return tuple(numbered(sorted(steps, key=lambda step: step.at_ns)))
+
+
+def turns_of(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> dict[str, Turns]:
+    """The turns of each nemesis of a run, by its name."""
+    named: dict[str, list[str | None]] = {}
+    for name, variant in map(variant_of, spec.nemeses):
+        named.setdefault(name, []).append(variant)
+    return {name: Turns(nemeses[name], variants, spec) for name, variants in named.items()}
