@@ -233,6 +233,8 @@ class SteeringFault(RoundsFault):
     """The fault as text."""
     achieved = "restarts: {kills}"
     """What the rounds achieved, with names of :attr:`counts` in braces."""
+    goal = ""
+    """The name of a count without which the fault has had no effect on real nodes."""
     achieved_late = ""
     """The rest of this text, if messages that were taken from their links have arrived late."""
 
@@ -421,8 +423,14 @@ class SteeringFault(RoundsFault):
         return rng.sample(others, len(others))
 
     async def prove(self, context: FaultContext) -> Proof:
-        """Waits for the last round. Checks that packets were held."""
-        self._deadline = asyncio.get_running_loop().time() + min(LONGEST_S, 2 * patience_s(context))
+        """Waits for the last round. Checks that packets were held, and the goal was reached."""
+        limit_s = min(LONGEST_S, 2 * patience_s(context))
+        self._deadline = asyncio.get_running_loop().time() + limit_s
+
+        async def has_reached_goal() -> bool:
+            return not (self.goal and context.seen.sets_pace) or self.counts[self.goal] > 0
+
+        await until(has_reached_goal, limit_s / 2)
         await self.finish()
         after = await context.cluster.network.shaped()
         held = sum(grown(self.before, after, link, "held") for link in self.links)
@@ -432,7 +440,8 @@ class SteeringFault(RoundsFault):
         if not held:
             return Proof(False, "no packet was held", figures)
         rounds = f"{self.counts['rounds']} round{'s' * (self.counts['rounds'] != 1)}"
-        return Proof(True, f"{held} packets held in {rounds}; {self.outcome()}", figures)
+        words = f"{held} packets held in {rounds}; {self.outcome()}"
+        return Proof(await has_reached_goal(), words, figures)
 
     async def stop_rounds(self, context: FaultContext) -> None:
         """Cancels the current round, and releases all links."""

@@ -78,6 +78,7 @@ class RivalsFault(SteeringFault):
     """
 
     what = "leaders without a majority, and their successors, are asked to change the members"
+    goal = "elections"
     achieved = "requests for changes: {requests}, successors: {elections}"
 
     def __post_init__(self) -> None:

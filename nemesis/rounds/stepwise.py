@@ -42,6 +42,7 @@ class StepwiseFault(SteeringFault):
     how: Literal["stepwise"]
 
     what = "one leader after the other is cut off after its first messages"
+    goal = "elections"
     achieved = "elections: {elections}, restarts: {kills}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:

@@ -55,6 +55,7 @@ class SurvivorsFault(SteeringFault):
     how: Literal["cut", "kill"]
 
     what = "majorities that are chosen by their logs and terms elect one leader after the other"
+    goal = "elections"
     achieved = "elections: {elections}, among unequal logs: {unequal}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:

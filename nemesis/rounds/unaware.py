@@ -46,6 +46,7 @@ class UnawareFault(SteeringFault):
     """
 
     what = "leaders are replaced without noticing it, and keep their clients"
+    goal = "unaware"
     achieved = "leaders that had not noticed their successor: {unaware}"
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:

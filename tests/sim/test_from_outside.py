@@ -204,3 +204,14 @@ def test_late_reads_the_new_leaders_write_at_the_old_leader(tmp_path):
     write = next(it for it in extra if (it.node, it.call.f) == (new, "append"))
     read = next(it for it in extra if (it.node, it.call.f) == (old, "read"))
     assert write.end < read.start < record.faults[0].ended_ns
+
+
+@pytest.mark.slow
+def test_rounds_that_miss_their_goal_have_no_effect(tmp_path, monkeypatch):
+    async def has_noticed(*_):
+        return False
+
+    monkeypatch.setattr("harness.nemesis.rounds.unaware.follows", has_noticed)
+    proof = run(tmp_path, nemesis="unaware", time_limit=4).faults[0].took_effect
+    assert proof.figures["held"]
+    assert not proof.holds
