@@ -14,6 +14,12 @@ class Content:
         self.size = 0
         self._blocks: dict[int, bytes] = {}
 
+    def copy(self) -> Content:
+        """An independent copy. It shares the blocks, because they are immutable."""
+        copy = Content()
+        copy.size, copy._blocks = self.size, {**self._blocks}
+        return copy
+
     def read(self, at: int, size: int) -> bytes:
         """The bytes from a position on, but none after the end."""
         end = min(at + size, self.size)

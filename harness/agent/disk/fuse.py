@@ -32,6 +32,8 @@ _BATCH = 64
 _POLL_NS = 5_000_000
 _LATE_S = 0.5
 """For this long after a call of sync(2), another one may have returned without being noticed."""
+_BURST_S = 10.0
+"""For at most this long after a call of sync(2), mapped pages count as a part of it."""
 _REQUEST_HEADER = struct.Struct("=4xIQQIII4x")
 _REPLY_HEADER = struct.Struct("=IiQ")
 
@@ -64,6 +66,10 @@ class Mount:
         """When the kernel has last written that page."""
         self._was_cleaned = False
         """Whether the kernel has written the page before that request arrived."""
+        self._burst: set[tuple[int, ...]] = set()
+        """The inode and the position of each mapped write that has followed that page."""
+        self._burst_s = -_LATE_S
+        """When the last of these writes arrived."""
         os.set_blocking(connection, False)
 
     def receive(self) -> None:
@@ -91,6 +97,8 @@ class Mount:
             except (OSError, KeyError) as error:
                 self._reply(request.unique, error=getattr(error, "errno", None) or errno.ENOENT)
                 return
+            if request.is_mapped_write:
+                self._save_if_in_burst(request)
             if opcode in (Op.FSYNC, Op.FSYNCDIR):
                 self._begin_sync(request)
             else:
@@ -102,11 +110,21 @@ class Mount:
         if request.opcode == Op.WRITE:
             self._reply(request.unique, self._operations.answer(request))
             self._was_cleaned, self._cleaned_s = True, time.monotonic()
+            self._burst, self._burst_s = set(), self._cleaned_s
         else:
             self._watching = request.unique
         if self._was_cleaned and self._watching is not None:
             self._reply(self._watching, bytes(16))
             self._watching, self._was_cleaned = None, False
+
+    def _save_if_in_burst(self, request: Request) -> None:
+        """Saves the mapped pages that sync(2) writes after the hidden one: each once, in a row."""
+        now_s, place = time.monotonic(), (request.number, *request.fields("8xQ"))
+        end_s = min(self._burst_s + _LATE_S, self._cleaned_s + _BURST_S)
+        if now_s < end_s and place not in self._burst:
+            self._burst.add(place)
+            self._disk.tree.sync(self._operations.inodes[request.number], self._disk.tree.moment)
+            self._burst_s = now_s
 
     def _interrupt(self, unique: int) -> None:
         """Handles a signal to a waiting thread, which cannot die before the disk has answered."""
@@ -185,6 +203,11 @@ class Mount:
         """See :meth:`NodeDisk.wipe`."""
         with self._past_the_cache():
             return self._disk.wipe(keep)
+
+    def restore(self) -> None:
+        """See :meth:`NodeDisk.restore`."""
+        with self._past_the_cache():
+            self._disk.restore()
 
     @contextmanager
     def _past_the_cache(self) -> Iterator[None]:

@@ -6,21 +6,39 @@ import random
 import time
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
+from harness.agent.disk.backup import Backup
 from harness.agent.disk.content import Content
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.stalls import Stalls
 from harness.agent.disk.tree import Inode, Loss, Tree
 
-_NAMED = 4
+_NAMED = 8
 """The description of a power loss names at most this many files, and as many other changes."""
 _DRAWS = 1000
 RARE_GAP = 150
 """A real server restarts slowly, so crashes at its frequent points would use up a fault's time."""
 FILLING_S = 2.0
 """For at most this long, a full disk accepts appends that need no new block."""
+
+
+class DamagedFile(NamedTuple):
+    """A damage, with its file and the earlier size of the file."""
+
+    file: Inode
+    damage: Damage
+    size: int
+
+    def overlaps(self, file: Inode, at: int, size: int) -> bool:
+        """Whether a write touches the damaged bytes."""
+        return file is self.file and -size < at - self.damage.at < len(self.damage.sound)
+
+    def is_unchanged(self) -> bool:
+        """Whether the file still has the wrong bytes, or the wrong end."""
+        content, at, wrong = self.file.content, self.damage.at, self.damage.wrong
+        return content.read(at, len(wrong)) == wrong if wrong else content.size == at
 
 
 class NodeDisk(Device):
@@ -41,7 +59,10 @@ class NodeDisk(Device):
         """The moment at which the disk had its initial content."""
         self._served = 0
         """The moment at which the cluster first served."""
-        self._size_before_damage = 0
+        self._damaged: list[DamagedFile] = []
+        """The damages that were neither repaired nor overwritten, the oldest first."""
+        self._backup: tuple[Backup, list[DamagedFile]] | None = None
+        """The files and their damages before the last damage."""
 
     def listing(self) -> list[tuple[str, int]]:
         """(path, size) of each file."""
@@ -68,18 +89,24 @@ class NodeDisk(Device):
         super().obey(*args, **faults)
         self._fills_until = time.monotonic() + FILLING_S if faults.get("full") else 0
 
-    def write(self, file: Inode, at: int, data: bytes) -> int:
+    def write(self, file: Inode, at: int, data: bytes, *, mapped: bool = False) -> int:
         """Returns the number of written bytes. A full disk cuts an append at the end of a block.
+
+        ``mapped`` pages are never refused, because only a later sync could report the error.
 
         Raises:
             OSError: the disk refuses the write.
         """
         room = -at % BLOCK if at == file.content.size else 0
-        if room and time.monotonic() < self._fills_until:
+        has_space = file.has_space(at + len(data))
+        if room and not has_space and time.monotonic() < self._fills_until:
             data = data[:room]
         else:
             self._fills_until = 0
-            self.change()
+            if not mapped:
+                self.change(frees=has_space)
+        # Even if the server writes the same bytes, they may be its own data now.
+        self._damaged = [old for old in self._damaged if not old.overlaps(file, at, len(data))]
         self.tree.write(file, at, data)
         return len(data)
 
@@ -117,8 +144,18 @@ class NodeDisk(Device):
 
     def last_loss(self) -> dict[str, object]:
         """The fields of :class:`harness.core.power.LostFiles`."""
-        written = sorted(self._loss.written.items(), key=lambda it: -it[1])
-        files = [f"{_count(size, 'byte')} of {path}" for path, size in written]
+        written, left = self._loss.written, self.tree.files()
+        contents = {path: left[path].content for path in written if path in left}
+        blank = {path for path, content in contents.items() if not content.used_blocks()}
+        # A file that has lost everything matters most, and a small one is rarely a mere log.
+        paths = sorted(
+            contents, key=lambda path: (path not in blank, contents[path].size, written[path])
+        )
+        files = []
+        for path in paths:
+            words = f"{_count(written[path], 'byte')} of {path}"
+            state = "only zeros" if contents[path].size else "empty"
+            files.append(f"{words} (now {state})" if path in blank else words)
         early = [path for path, moment in self._loss.oldest.items() if moment <= self._served]
         return {
             "words": _listed("change", [*dict.fromkeys(self._loss.changes)], files),
@@ -134,7 +171,7 @@ class NodeDisk(Device):
                 if not any(f"{it}/".startswith(f"{folder.below(name)}/") for it in keep):
                     folder.put(name, None)
         self.tree.sync_all()
-        self._damage = None
+        self._damaged, self._backup = [], None
         return size
 
     def damage(self, how: str) -> str | None:
@@ -150,19 +187,35 @@ class NodeDisk(Device):
         if damage is None:
             return None
         file = files[damage.name]
-        self._size_before_damage = size = file.content.size
+        size = file.content.size
+        self._backup = Backup(self.tree), self._damaged
+        self._damaged = [*self._damaged, DamagedFile(file, damage, size)]
         self._overwrite(file, damage, size if damage.wrong else damage.at)
         return damage.words
 
+    def is_damage_in_place(self) -> bool:
+        """See :meth:`harness.core.power.KeepsBackups.is_damage_in_place`."""
+        return any(
+            damaged.is_unchanged() and self.tree.files().get(damaged.damage.name) is damaged.file
+            for damaged in self._damaged
+            if damaged.damage is self._damage
+        )
+
     def repair(self) -> None:
-        """Undoes the last damage, unless the damaged part was overwritten since."""
-        damage, self._damage = self._damage, None
-        if damage and (file := self.tree.files().get(damage.name)):
-            size = file.content.size
-            is_there = file.content.read(damage.at, len(damage.wrong)) == damage.wrong
-            if is_there and (damage.wrong or size == damage.at):
-                size = size if damage.wrong else self._size_before_damage
+        """Undoes each damage that was not overwritten, even if its file has another name now."""
+        for damaged in reversed(self._damaged):
+            if damaged.is_unchanged():
+                file, damage, size = damaged
+                size = file.content.size if damage.wrong else size
                 self._overwrite(file, replace(damage, wrong=damage.sound), size)
+        self._damaged = []
+
+    def restore(self) -> None:
+        """See :meth:`harness.core.power.KeepsBackups.restore`."""
+        if self._backup:
+            backup, self._damaged = self._backup
+            backup.restore()
+            self.repair()
 
     def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
         self.tree.sync(file, self.tree.moment)

@@ -46,6 +46,11 @@ class Request(NamedTuple):
         """The numbers at the beginning of the body. ``layout`` is a format of :mod:`struct`."""
         return struct.unpack_from(f"={layout}", self.body)
 
+    @property
+    def is_mapped_write(self) -> bool:
+        """Whether the kernel writes pages that a process has changed through a mapping."""
+        return self.opcode == Op.WRITE and bool(self.fields("20xI")[0] & _WRITE_CACHE)
+
     def names(self, at: int = 0) -> list[str]:
         """The names from a position of the body on. Each ends with a zero byte."""
         return [os.fsdecode(name) for name in self.body[at:].split(b"\0")[:-1]]
@@ -111,8 +116,7 @@ class Operations:
     def stalls_at(self, request: Request) -> bool:
         """Whether the server stalls at this request (:mod:`harness.agent.disk.stalls`)."""
         # A process cannot die before the kernel has written its mapped pages.
-        is_mapped = request.opcode == Op.WRITE and request.fields("20xI")[0] & _WRITE_CACHE
-        if request.opcode not in _CHANGES or is_mapped:
+        if request.opcode not in _CHANGES or request.is_mapped_write:
             return False
         (operation, name_at), inode = _CHANGES[request.opcode], self.inodes[request.number]
         name = "directory" if stat.S_ISDIR(inode.mode) else inode.path.rpartition("/")[2]
@@ -163,6 +167,7 @@ class Operations:
         if valid & _SIZE:
             self._disk.change(frees=size <= inode.content.size)
             self._tree.resize(inode, size)
+            inode.reserved = 0
         if valid & _MODE:
             inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
         if valid & _MTIME:
@@ -242,14 +247,16 @@ class Operations:
     def _do_write(self, file: Inode, request: Request) -> bytes:
         at, size = request.fields("8xQI")
         if file is not self.hidden:
-            size = self._disk.write(file, at, request.body[40 : 40 + size])
+            data = request.body[40 : 40 + size]
+            size = self._disk.write(file, at, data, mapped=request.is_mapped_write)
         return struct.pack("=I4x", size)
 
     def _do_fallocate(self, file: Inode, request: Request) -> None:
         at, size, mode = request.fields("8xQQI")
         if mode & ~_KEEP_SIZE:
             raise OSError(errno.EOPNOTSUPP, "not supported")
-        self._disk.change()
+        self._disk.change(frees=file.has_space(at + size))
+        file.reserved = max(file.reserved, at + size)
         if not mode:
             self._tree.resize(file, max(file.content.size, at + size))
 

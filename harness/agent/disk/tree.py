@@ -1,6 +1,6 @@
 """The files and folders of a real node's disk, and what a power loss leaves of them.
 
-The model is a file system with a journal, such as ext4 or XFS (docs/nemeses.md):
+The model is a file system with one journal. Real ones can lose more (docs/nemeses.md):
 
 - Changes of names and sizes reach the disk in the order in which they were made.
 - A sync saves all such changes from before its start, but only the data of its own file.
@@ -49,6 +49,7 @@ class Inode:
         links: the number of its names.
         unsynced: the writes that a power loss can undo, the oldest first.
         is_original: whether it was on the disk before the server started, and is unchanged.
+        reserved: the end of the space that fallocate(2) has reserved. It may exceed the size.
     """
 
     number: int
@@ -61,6 +62,11 @@ class Inode:
     changed_ns: int = field(default_factory=time.time_ns)
     unsynced: list[Write] = field(default_factory=list)
     is_original: bool = False
+    reserved: int = 0
+
+    def has_space(self, end: int) -> bool:
+        """Whether the file has its blocks up to a position. Holes count as allocated."""
+        return end <= max(self.content.size, self.reserved)
 
     def below(self, name: str) -> str:
         """The path of an entry of this folder."""

@@ -136,6 +136,14 @@ def sync_everything(file):
 
 assert survives(sync=sync_everything) and survives(sync=sync_everything)
 
+# Mapped pages may follow the request by which the disk notices syncfs.
+file = os.open("mapped", os.O_RDWR | os.O_CREAT)
+os.ftruncate(file, 8 << 20)
+with mmap.mmap(file, 0) as view:
+    view[:] = b"x" * len(view)
+    sync_everything(file)
+    assert disks.ask("n1", "lose_power") == 0
+
 # A held sync ends when it is released or its process is killed, but not at other signals.
 signal.signal(signal.SIGUSR1, lambda *_: None)
 for killed in (False, True):

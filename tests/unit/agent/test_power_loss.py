@@ -231,7 +231,9 @@ def test_a_loss_names_its_files():
     tree.rename(tree.root, "log", tree.root, "old")
     tree.write(log, 0, b"x" * 5000)
     assert disk.lose_power() == 5000
-    assert disk.last_loss()["words"] == "the rename of log to old and 5,000 bytes of log"
+    assert (
+        disk.last_loss()["words"] == "the rename of log to old and 5,000 bytes of log (now empty)"
+    )
     assert (disk.lose_power(), disk.last_loss()["words"]) == (0, "")
 
 

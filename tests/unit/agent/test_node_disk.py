@@ -1,0 +1,79 @@
+"""Tests repairs, backups and the full disk of a real node."""
+
+import random
+
+import pytest
+
+from harness.agent.disk.node_disk import NodeDisk
+from harness.nemesis.disk import DAMAGES
+from tests.unit.agent.test_power_loss import content, create
+
+SOUND = bytes(range(1, 200))
+
+
+@pytest.fixture
+def disk():
+    return NodeDisk(random.Random(1))
+
+
+@pytest.mark.parametrize("how", DAMAGES)
+def test_the_backup_undoes_damage_that_was_copied(disk, how):
+    tree = disk.tree
+    log = create(tree, "log", SOUND)
+    disk.damage(how)
+    assert disk.is_damage_in_place()
+    create(tree, "copy", content(log))
+    tree.remove(tree.root, "log")
+    assert not disk.is_damage_in_place()
+    disk.restore()
+    disk.lose_power()
+    assert (tree.files(), content(log), log.links) == ({"log": log}, SOUND, 1)
+
+
+def test_a_repair_undoes_all_damages_and_keeps_later_writes(disk):
+    log = create(disk.tree, "log", SOUND)
+    disk.damage("flip")
+    disk.damage("misdirect")
+    disk.tree.rename(disk.tree.root, "log", disk.tree.root, "old")
+    disk.write(log, len(SOUND), b"new")
+    disk.repair()
+    assert content(log) == SOUND + b"new"
+
+
+def test_a_repair_keeps_new_data_that_equals_the_damage(disk):
+    log = create(disk.tree, "log", SOUND)
+    disk.damage("torn")
+    disk.write(log, 0, bytes(len(SOUND)))
+    disk.repair()
+    assert content(log) == bytes(len(SOUND))
+
+
+def test_a_full_disk_accepts_writes_that_need_no_space(disk):
+    log = create(disk.tree, "log", SOUND)
+    log.reserved = 8192
+    disk.obey(full=True)
+    assert (disk.write(log, len(SOUND), bytes(5000)), disk.write(log, 0, b"x")) == (5000, 1)
+    with pytest.raises(OSError, match="No space"):
+        disk.write(log, 8192, b"x")
+
+
+@pytest.mark.parametrize("trouble", ["full", "broken", "read_only"])
+def test_mapped_pages_are_kept_and_their_sync_fails(disk, trouble):
+    log = create(disk.tree, "log", b"old")
+    disk.obey(**{trouble: True})
+    disk.write(log, 0, b"new", mapped=True)
+    assert content(log) == b"new"
+    with pytest.raises(OSError, match="Errno"):
+        disk.begin_sync(log)
+
+
+def test_a_loss_names_an_emptied_file_first(disk):
+    disk.tree._rng.random = lambda: 0.5  # Every unsynced write is lost, and so is its size.
+    logs = [create(disk.tree, f"log{number}", b"x") for number in range(20)]
+    identity = create(disk.tree, "me")
+    disk.settle_all()
+    for log in logs:
+        disk.write(log, 1, SOUND)
+    disk.write(identity, 0, b"id")
+    disk.lose_power()
+    assert disk.last_loss()["words"].startswith("2 bytes of me (now empty), 199 bytes of log0,")
