@@ -16,6 +16,7 @@ from typing import Literal
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks
 from harness.core.errors import UsageError
 from harness.core.faults import Effect, Proof
+from harness.core.power import KeepsBackups
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
 from harness.core.units import MILLISECOND
@@ -32,8 +33,9 @@ from harness.nemesis.faults import (
     state_of,
     until,
 )
-from harness.nemesis.intact import BEHIND, DAMAGED, leaves_majority
+from harness.nemesis.intact import BEHIND, DAMAGED, ask_non_voters, leaves_majority, unrepaired
 from harness.nemesis.planner import Draft, Family
+from harness.nemesis.repair import Repair, accepts
 from harness.nemesis.selectors import DOWN, ServerFault, few, minority
 
 EFFECT_LIMIT_S = 6.0
@@ -225,6 +227,11 @@ class TroubleFault(ShortageFault):
             "io": ("limited", "delayed disk requests", f"disk limited to {self.kbytes_per_s} kB/s"),
         }.get(self.how, ("refused", "refused writes", f"disk {self.how}"))
 
+    async def begin(self, context: FaultContext) -> Resolved:
+        if self.how not in ONLY_SLOWER and context.seen.sets_pace:
+            self.unaffected = "no write or sync had to be refused at"
+        return await super().begin(context)
+
     async def limit(self, context: FaultContext, node: str, *, on: bool) -> None:
         await disks_of(context).trouble(node, self.trouble if on else DiskTrouble())
 
@@ -248,9 +255,14 @@ class TroubleFault(ShortageFault):
 
 @dataclass(kw_only=True)
 class DamageFault(CrashRiskFault):
-    """Damages the stored data while the server is down."""
+    """Damages the stored data while the server is down.
+
+    Attributes:
+        asks_voters: False if the caller has already made sure that a majority stays intact.
+    """
 
     how: Literal["flip", "misdirect", "truncate", "torn"]
+    asks_voters: bool = True
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -259,15 +271,28 @@ class DamageFault(CrashRiskFault):
         self.repaired: set[str] = set()
         self.was_read = False
         """Whether every server is known to have read its damaged data."""
+        self.non_voters: frozenset[str] = frozenset()
+        self.damaged_before: set[str] = set()
+        """The nodes that may have further damage, which the backup of their disk has, too."""
+        self.since_ns = 0
+        """When the servers started with the damaged data."""
+        self.is_over = False
+
+    async def look(self, context: FaultContext) -> None:
+        if self.asks_voters:
+            self.non_voters = await ask_non_voters(context)
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         # One or two nodes have none to spare. There, the user has asked for this fault by name.
-        return not minority(len(context.cluster.nodes)) or leaves_majority(context, damaged=nodes)
+        if not minority(len(context.cluster.nodes)):
+            return True
+        return leaves_majority(context, damaged=nodes, removed=self.non_voters)
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Kills the selected servers, damages a file of each, and restarts them."""
         processes = context.cluster.processes
         await self.select(context, ("running", "stopped"), DOWN)
+        self.damaged_before = {*unrepaired(context)}
         context.take(DAMAGED, self.nodes)
         context.take(MAY_EXIT_LATER, self.nodes)
         await on_all(processes.kill, self.nodes, "not killed")
@@ -275,12 +300,16 @@ class DamageFault(CrashRiskFault):
             where = await self._damage(context, node)
             if where is not None:
                 self.damaged[node] = where
+        self.since_ns = context.seen.now()
         await on_all(processes.start, self.nodes, "not restarted")
         what = f"disk: {DAMAGES[self.how]}"
         return self.resolved(what, how=self.how, where=freeze(self.damaged))
 
     async def move(self, context: FaultContext, node: str) -> None:
         """Repairs the data of a server that has exited, damages another place, and restarts it."""
+        disks = _backups_of(context)
+        if disks and not await Repair(context, disks, node, self.since_ns).restore_if_unused():
+            self.damaged_before.add(node)
         await disks_of(context).repair(node)
         self.damaged.pop(node, None)
         if (where := await self._damage(context, node)) is not None:
@@ -305,7 +334,8 @@ class DamageFault(CrashRiskFault):
     async def prove(self, context: FaultContext) -> Proof:
         """Checks that data was damaged, and that each server has read the damaged data.
 
-        A server has read it if it serves again, or if it has exited.
+        A server has read it if it serves again, or if it has exited. A real server may also keep
+        running and refuse all calls.
         """
         refused: list[str] = []
         served: set[str] = set()
@@ -313,10 +343,15 @@ class DamageFault(CrashRiskFault):
         async def undecided() -> list[str]:
             nonlocal refused, served
             refused = await self.gone(context)
-            served = await serving(context, self.nodes)
+            served = await self._serving(context)
             return [node for node in self.damaged if node not in served.union(refused)]
 
         self.was_read = await self.wait(context, undecided)
+        exited = refused
+        if _backups_of(context):
+            refused = [node for node in self.nodes if node not in served]
+            self.was_read = self.was_read or not await in_state(context, refused, "stopped")
+            context.effects.spans += having(refused, Effect.RESTARTED) if refused else ()
         figures: dict[str, Value] = {"refused": tuple(refused), "serving": tuple(sorted(served))}
         if not self.damaged:
             return Proof(False, "there was no data to damage", figures)
@@ -324,25 +359,56 @@ class DamageFault(CrashRiskFault):
             return Proof(False, "it is unknown whether a server read the damaged data", figures)
         words = "; ".join(f"{node}: {where}" for node, where in self.damaged.items())
         accepted = [node for node in self.damaged if node not in refused]
-        words += f"; exited: {' '.join(refused)}" if refused else ""
+        silent = [node for node in refused if node not in exited]
+        words += f"; exited: {' '.join(exited)}" if exited else ""
+        words += f"; does not serve: {' '.join(silent)}" if silent else ""
         words += f"; serves with it: {' '.join(accepted)}" if accepted else ""
         return Proof(True, words, figures)
 
+    async def _serving(self, context: FaultContext) -> set[str]:
+        if not _backups_of(context):
+            return await serving(context, self.nodes)
+        return {node for node in self.nodes if await accepts(context, node, self.since_ns)}
+
     async def end(self, context: FaultContext) -> Proof:
-        """Repairs the data of the servers that have exited, and restarts them.
+        """Repairs the data of the servers that have refused it, and restarts them.
 
         If it is unknown whether all servers have read their damaged data, the data of paused
         servers is repaired, too.
         """
-        states = ("gone",) if self.was_read else ("gone", "stopped")
-        for node in self.nodes:
-            if await state_of(context, node) in states:
-                await disks_of(context).repair(node)
-                self.repaired.add(node)
-        context.claims.of(DAMAGED).take(BEHIND, self.damaged.keys() - self.repaired)
+        if disks := _backups_of(context):
+            # At a second attempt, the backup may be that of a later fault.
+            nodes, self.is_over = () if self.is_over else self.damaged, True
+            await on_all(partial(self._repair, context, disks), nodes, "not repaired")
+        else:
+            states = ("gone",) if self.was_read else ("gone", "stopped")
+            for node in self.nodes:
+                if await state_of(context, node) in states:
+                    await disks_of(context).repair(node)
+                    self.repaired.add(node)
+        left = self.damaged.keys() - self.repaired
+        context.claims.of(DAMAGED).take(BEHIND, left)
         context.release(DAMAGED)
-        context.release(MAY_EXIT_LATER, {*self.nodes} - (self.damaged.keys() - self.repaired))
-        return await self.restart(context, "the disks work again", await self.gone(context))
+        context.release(MAY_EXIT_LATER, {*self.nodes} - left - self.damaged_before)
+        done = "the disks work again"
+        if disks and left:
+            done = f"damage may be left at {' '.join(sorted(left))}"
+        return await self.restart(context, done, await self.gone(context))
+
+    async def _repair(self, context: FaultContext, disks: KeepsBackups, node: str) -> None:
+        if await state_of(context, node) == "stopped":
+            if not self.was_read:
+                await disks.repair(node)
+        elif not await accepts(context, node, self.since_ns):
+            is_sound = await Repair(context, disks, node, self.since_ns).run()
+            if is_sound:
+                self.repaired.add(node)
+
+
+def _backups_of(context: FaultContext) -> KeepsBackups | None:
+    """The disks, if they keep backups and a history can show whether it is safe to restore one."""
+    disks = getattr(context.cluster, "disks", None)
+    return disks if context.seen.sets_pace and isinstance(disks, KeepsBackups) else None
 
 
 class Disk(Family):
@@ -363,7 +429,7 @@ class Disk(Family):
         # forgets acknowledged data. Systems do not promise to survive that.
         "truncate": Variant("a file is cut short while the server is down", by_name=True),
         "torn": Variant("the end of a file becomes zeros while the server is down", by_name=True),
-        "full": Variant("every write fails: no space left"),
+        "full": Variant("writes that need space fail, and so do syncs"),
         "io-error": Variant("every write fails: input/output error"),
         "read-only": Variant("every write fails: the file system is read-only"),
         "lost-sync": Variant("one sync fails and loses its data; the next one succeeds"),

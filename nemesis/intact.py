@@ -8,8 +8,12 @@ over, so they also count after a fault that could not be undone.
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
+from typing import cast
 
-from harness.core.protocols import FaultContext
+from harness.core import operators
+from harness.core.protocols import FaultContext, HasMembership
+from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.nemesis.faults import REFUSED
 
 DAMAGED = "damaged"
@@ -23,6 +27,35 @@ BEHIND = "behind"
 """The owner of the references to servers that run with damaged data, until they have caught up."""
 
 CATCH_UP_S = 2.0
+MEMBERS_S = 2.0
+
+
+async def ask_voters(context: FaultContext) -> tuple[str, ...] | None:
+    """The voters according to a real system, which may change them without the harness.
+
+    Empty if the system does not answer. None if it cannot be asked.
+    """
+    operator = operators.operator_of(context.target)
+    source: object = context.target
+    if not isinstance(source, HasMembership):
+        source = operator if operator and not operator.lacks(operators.MEMBERS) else None
+    if source is None or not context.seen.sets_pace:
+        return None
+    with suppress(*REFUSED):
+        if members := await cast(HasMembership, source).members(context.cluster, MEMBERS_S):
+            return members.voters
+    return ()
+
+
+async def ask_non_voters(context: FaultContext) -> frozenset[str]:
+    """The nodes that may have no vote according to :func:`ask_voters`."""
+    voters = await ask_voters(context)
+    return frozenset() if voters is None else frozenset(context.cluster.nodes) - {*voters}
+
+
+def unrepaired(context: FaultContext) -> frozenset[str]:
+    """The real nodes whose disk may have damage, which their servers can notice at any time."""
+    return _all(context, MAY_EXIT_LATER) if context.seen.sets_pace else frozenset()
 
 
 def leaves_majority(
@@ -33,7 +66,7 @@ def leaves_majority(
     A change of the members may or may not be committed. So this assumes the worst case: damaged
     nodes still vote, and the other removed nodes do not.
     """
-    lost = _all(context, DAMAGED).union(damaged)
+    lost = _all(context, DAMAGED).union(damaged, unrepaired(context) if damaged else ())
     intact = {*context.cluster.nodes} - lost - _all(context, NO_VOTE).union(removed)
     return not lost or len(intact) > len(lost)
 
@@ -52,13 +85,18 @@ async def catch_up(context: FaultContext) -> None:
     behind = sorted(claims.by_fault.get(BEHIND, ()))
     before = {node: await context.cluster.processes.state(node) for node in behind}
     running = [node for node in behind if before[node].state == "running"]
-    if not running:
-        return
-    try:
-        await context.target.await_ready(context.cluster, CATCH_UP_S)
-    except REFUSED:
+    if not running or not await is_ready(context):
         return
     for node in running:
         # The target only waits for servers that run.
         if await context.cluster.processes.state(node) == before[node]:
             claims.release(BEHIND, (node,))
+
+
+async def is_ready(context: FaultContext) -> bool:
+    """Whether all running servers serve within a short time."""
+    try:
+        await context.target.await_ready(context.cluster, CATCH_UP_S)
+    except REFUSED:
+        return False
+    return True

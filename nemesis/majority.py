@@ -1,7 +1,7 @@
 """Tests from outside that a write is acknowledged only when a majority has stored it.
 
 A fault keeps a majority from storing writes, and watches whether new ones are still acknowledged.
-That is only reported, because the harness does not know which nodes vote. Then servers crash, and
+That is only reported, because the voters may be unknown or may change. Then servers crash, and
 this majority continues first. If it lacks an acknowledged write, the usual checks find the loss.
 """
 
@@ -21,7 +21,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
-from harness.core.quorum_watch import HELD_SYNCS, QuorumWatch
+from harness.core.quorum_watch import HELD_SYNCS, VOTERS_ASSUMED, QuorumWatch
 from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.core.values import Value
@@ -37,6 +37,7 @@ from harness.nemesis.faults import (
     until,
     wait_to_begin,
 )
+from harness.nemesis.intact import ask_voters
 from harness.nemesis.kill import KillFault, PowerFault
 from harness.nemesis.partition import PartitionFault
 from harness.nemesis.planner import Draft, Family
@@ -75,12 +76,15 @@ class MajorityFault(KillFault, ABC):
     what = ""
     """What the majority cannot do, as text."""
     condition = ""
-    """See :attr:`QuorumWatch.condition`. The numbers of free and of all nodes are in braces."""
+    """See :attr:`QuorumWatch.condition`. The numbers of free and of all voters are in braces."""
+    least_voters = 1
 
     def __post_init__(self) -> None:
         super().__post_init__()
         self.free: tuple[str, ...] = ()
         self.held: tuple[str, ...] = ()
+        self.voters: tuple[str, ...] | None = None
+        """The voters that the system has named. Without them, all nodes count."""
         self.proof = Proof(False, "the writes were not watched")
 
     @abstractmethod
@@ -104,10 +108,15 @@ class MajorityFault(KillFault, ABC):
 
         async def leader_of_all() -> str | None:
             leader = await context.leader(next(times))
+            self.voters = await ask_voters(context)
+            if self.voters and len(self.voters) < self.least_voters:
+                return None
             is_taken = await in_state(context, self.order, "stopped") or context.held(DOWN)
             return None if is_taken or context.held(PAUSED) else leader
 
         what = "a leader, and servers without other faults"
+        if self.least_voters > 1:
+            what = f"{self.least_voters} voters, {what}"
         leader = await wait_to_begin(context, what, leader_of_all, LEADER_WAIT_S, 0.1)
         if leader is None:
             raise EnvironmentFailure(f"it needs {what}")
@@ -135,9 +144,10 @@ class MajorityFault(KillFault, ABC):
             await asyncio.sleep(MEANWHILE_S)
 
     def divide(self, order: tuple[str, ...]) -> None:
-        """Makes the last nodes the majority."""
-        size = majority(len(order))
-        self.free, self.held = order[:-size], tuple(sorted(order[-size:]))
+        """Makes the last voters the majority. Non-voters are held too, as they may get a vote."""
+        voters = tuple(node for node in order if node in (self.voters or order))
+        self.free = voters[: -majority(len(voters))]
+        self.held = tuple(sorted({*order} - {*self.free}))
 
     async def _run(self, context: FaultContext, leader: str) -> None:
         seen, since_ns = context.seen, context.seen.now()
@@ -161,10 +171,14 @@ class MajorityFault(KillFault, ABC):
         early = [it for it in ended if it.outcome is Outcome.OK and it.result is not False]
         held = await self.crash(context, early)
         took_over = await self._takeover(context, TAKEOVER_S if early else SHORT_TAKEOVER_S)
-        share = f"{'only ' * bool(self.free)}{len(self.free)} of {len(self.order)}"
-        watch = QuorumWatch(
-            self.condition.format(share), since_ns, until_ns, writes, len(early), took_over
-        )
+        voters = self.voters or self.order
+        share = f"{'only ' * bool(self.free)}{len(self.free)} of {len(voters)}"
+        condition = self.condition.format(share)
+        if others := sorted({*self.order} - {*voters}):
+            condition += f", not counting {' '.join(others)} without a vote"
+        if self.free and not self.voters:
+            held = held.plus("", **{VOTERS_ASSUMED: True})
+        watch = QuorumWatch(condition, since_ns, until_ns, writes, len(early), took_over)
         after = f"{' '.join(self.held)} {'took' if took_over else 'did not take'} over"
         if not held.holds:
             self.proof = held
@@ -261,6 +275,7 @@ class UnreplicatedFault(MajorityFault):
 
     what = "get no messages, then the rest is killed"
     condition = "{} nodes could get a copy"
+    least_voters = 3
 
     def __post_init__(self) -> None:
         super().__post_init__()

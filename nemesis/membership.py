@@ -333,7 +333,7 @@ async def _await_turn(context: FaultContext, how: str) -> None:
         # A node is removed only if members() works, because adding it again depends on that.
         await _note_voters(context)
         if absent := changed_nodes(context):
-            raise EnvironmentFailure(f"{' '.join(absent)} should be a member, but is not")
+            raise EnvironmentFailure(f"the voters should include {', '.join(absent)}, but do not")
 
 
 def announce_change(context: FaultContext, nodes: Collection[str]) -> None:

@@ -13,7 +13,7 @@ from harness.core.faults import Effect
 from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.values import Value
 from harness.nemesis.faults import having, in_state, wait_to_begin
-from harness.nemesis.intact import catch_up
+from harness.nemesis.intact import catch_up, unrepaired
 
 DOWN, PAUSED = "down", "paused"
 """The names of two reference counts: for servers kept down, and for servers kept paused."""
@@ -132,6 +132,9 @@ class ServerFault:
         """Whether the fault may hit these nodes. See :mod:`harness.nemesis.intact`."""
         return True
 
+    async def look(self, context: FaultContext) -> None:
+        """Asks the system for what :meth:`is_safe` needs to know."""
+
     async def select(self, context: FaultContext, states: Collection[str], claim: str) -> None:
         """Selects servers and reserves them under the reference count ``claim``.
 
@@ -149,9 +152,12 @@ class ServerFault:
             if not self.is_safe(context, choose(self.who, self.order, self.leader, self.order)):
                 await catch_up(context)
             self.leader = await context.leader(next(times)) if self.who == "leader" else None
+            await self.look(context)
             fit = set(await in_state(context, self.order, *states))
             free = fit - context.held(claim)
             able = {node for node in free if self.is_safe(context, (node,))}
+            if able and self.leader in free - able and unrepaired(context):
+                self.who, self.leader = "one", None  # Waiting would not repair the other nodes.
             return bool(able) and (self.who != "leader" or self.leader in able)
 
         what = "a leader" if self.who == "leader" else "a server"

@@ -44,7 +44,6 @@ class Exported(Agent):
         self._addresses: dict[str, str] = {}
         self._networks: dict[str, int] = {}
         self._containers: dict[str, Container] = {}
-        self._first: dict[str, subprocess.Popen[bytes]] = {}
         self._keepers: dict[str, asyncio.Task[None]] = {}
         self._numbers = itertools.count()
 

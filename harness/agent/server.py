@@ -9,6 +9,7 @@ import os
 import platform
 import signal
 import socket
+import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -65,6 +66,8 @@ class Agent:
         self._bridge = bridge
         self._channel = channel
         self._machines: dict[str, Machine] = {}
+        self._first: dict[str, subprocess.Popen[bytes]] = {}
+        """The first process of each server that the agent has started."""
         self._probes = Probes()
         self._links: Links | None = None
         self._clients: ClientNetwork | None = None
@@ -404,7 +407,9 @@ class Agent:
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
         skew = self._clock(node).before_exec()
-        return {"pid": processes.spawn(self._machine(node), argv, env, skew)}
+        pid = processes.spawn(self._machine(node), argv, env, skew)
+        self._first[node] = processes.child_of(pid)
+        return {"pid": pid}
 
     async def _do_kill(self, node: str) -> None:
         """Sends SIGKILL until no process of the server is left."""
@@ -425,9 +430,12 @@ class Agent:
     def _do_state(self, node: str) -> Answer:
         """Returns the ``state`` and the oldest process's ``pid``.
 
-        The state is ``running``, ``stopped`` or ``gone``.
+        The state is ``running``, ``stopped`` or ``gone``. The last may come with an ``exit_code``.
         """
         state, pid = processes.state(self._server(node)())
+        if state == "gone" and node in self._first:
+            with suppress(subprocess.TimeoutExpired):  # A tracer gets the exit code first.
+                return {"state": state, "pid": pid, "exit_code": self._first[node].wait(0.1)}
         return {"state": state, "pid": pid}
 
     def _do_wipe(self, node: str, keep: list[str]) -> Answer:
@@ -539,8 +547,16 @@ class Agent:
         return dict(self._ask_disk(node, "syncs"))
 
     def _do_repair(self, node: str) -> None:
-        """Undoes the last damage, unless the damaged part was overwritten."""
+        """Undoes each damage that was not overwritten."""
         self._ask_disk(node, "repair")
+
+    def _do_damage_in_place(self, node: str) -> Answer:
+        """Returns whether the last damage is still ``in_place``."""
+        return {"in_place": self._ask_disk(node, "is_damage_in_place")}
+
+    def _do_restore(self, node: str) -> None:
+        """Restores all files as they were before the last damage."""
+        self._ask_disk(node, "restore")
 
     async def _do_power_off(self, node: str) -> Answer:
         """Simulates a power loss: kills the server and loses data that was not synced.

@@ -153,11 +153,13 @@ class ProcessState:
 
     ``state`` is ``running``, ``stopped`` (by SIGSTOP) or ``gone`` (there is no process). ``pid`` is
     None if the server is gone. ``starts`` is the number of times that the server was started.
+    ``exit_code`` is that of a server that is gone, if it is known. It can be a negated signal.
     """
 
     state: str
     pid: int | None
     starts: int
+    exit_code: int | None = field(default=None, compare=False)
 
 
 class NetworkControl(Protocol):

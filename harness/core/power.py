@@ -1,4 +1,4 @@
-"""Disks that know which files a power loss has changed (docs/nemeses.md)."""
+"""Disks that know which files a power loss or a damage has changed (docs/nemeses.md)."""
 
 from __future__ import annotations
 
@@ -31,6 +31,20 @@ class TracksFiles(Protocol):
 
     async def last_loss(self, node: str) -> LostFiles:
         """What the last power loss of a node has undone."""
+
+
+@runtime_checkable
+class KeepsBackups(Protocol):
+    """A :class:`~harness.core.cluster.DiskControl` that copies a disk before it damages it."""
+
+    async def is_damage_in_place(self, node: str) -> bool:
+        """Whether the server has neither overwritten the last damage nor moved its file."""
+
+    async def repair(self, node: str) -> None:
+        """Undoes each damage that was not overwritten. Keeps all that the server has written."""
+
+    async def restore(self, node: str) -> None:
+        """Restores all files as they were before the last damage. The server must not run."""
 
 
 def tracker_of(cluster: object) -> TracksFiles | None:

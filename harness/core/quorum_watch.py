@@ -11,6 +11,8 @@ from harness.core.faults import FaultRecord
 
 HELD_SYNCS = "held_syncs"
 """A figure in the proof of a fault that holds syncs: how many the servers have asked for."""
+VOTERS_ASSUMED = "voters_assumed"
+"""A figure that is present if the system has not named its voters, so that all nodes counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +52,10 @@ def watches(faults: Iterable[FaultRecord]) -> Iterator[tuple[FaultRecord, Quorum
 def watch_words(faults: Iterable[FaultRecord], *, broken: bool = False) -> Iterator[str]:
     """A remark for each condition of watched writes. ``broken`` means a violation."""
     alike: defaultdict[str, dict[str, QuorumWatch]] = defaultdict(dict)
+    assumed = set[str]()
     for fault, watch in watches(faults):
+        if watch.acknowledged and VOTERS_ASSUMED in fault.took_effect.figures:
+            assumed.add(watch.condition)
         alike[watch.condition][fault.id] = watch
     for condition, by_fault in alike.items():
         early = [it for it in by_fault.values() if it.acknowledged]
@@ -62,6 +67,8 @@ def watch_words(faults: Iterable[FaultRecord], *, broken: bool = False) -> Itera
         words = f"{total} ({', '.join(by_fault)})."
         if early and not any(it.took_over for it in early):
             words += " No failover followed in time."
+        if condition in assumed and not broken:
+            words += " This may be correct if some nodes do not vote, which members() would show."
         if broken and not early:
             words += " Writes that began during the injection are not counted."
         yield words[0].upper() + words[1:]

@@ -59,6 +59,7 @@ from harness.engine.recovery import (
     restart_if_all_exited,
     restart_or_give_up,
 )
+from harness.engine.refusals import unless_refused
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
@@ -302,6 +303,8 @@ async def conduct(
                 await exits.await_reasons()
         finally:
             recording.crashes = exits.result()
+            recording.liveness = unless_refused(recording.liveness, injector)
+            recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
             for observer in observers:
                 observer.cancel()
             for observer in observers:

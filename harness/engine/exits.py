@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
+from harness.core.effects import Effect
 from harness.core.last_words import crash_line, is_by_design, lines_since, quoted, telling_line
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
@@ -20,6 +21,7 @@ from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
+from harness.engine.signals import fatal_signal, is_deliberate
 
 LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""
@@ -29,6 +31,7 @@ QUOTED = 8
 SHOWN = 10
 
 CRASH, EXPECTED, UNEXPLAINED = "crash", "expected", "unexplained"
+_CHANGE_DATA = (Effect.SYNC_LOST, Effect.DISK_DAMAGED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +43,8 @@ class Exit:
         kind: :data:`CRASH` is a violation. :data:`EXPECTED` has a known, harmless reason.
         message: the line of the log that says most about the reason.
         lines: the lines of the log around ``message``.
-        reason: why the server has ended, according to its supervisor.
+        reason: why the server has ended, according to its supervisor or its exit code.
+        excuses: the faults that may explain a crash by a signal.
     """
 
     node: str
@@ -49,6 +53,7 @@ class Exit:
     message: str
     lines: tuple[str, ...]
     reason: str = ""
+    excuses: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
@@ -72,7 +77,14 @@ class Exits:
     found: list[Exit] = field(default_factory=list)
     _asking: list[asyncio.Task[None]] = field(default_factory=list)
 
-    def add(self, node: str, log_offset: int = 0, *, restarted: bool = False) -> None:
+    def add(
+        self,
+        node: str,
+        log_offset: int = 0,
+        *,
+        restarted: bool = False,
+        exit_code: int | None = None,
+    ) -> None:
         """Records an exit. The server's output begins at ``log_offset`` in the log of its node.
 
         ``restarted`` means that something other than the harness has already started a new server.
@@ -85,11 +97,14 @@ class Exits:
         first = max(0, min(len(lines) - QUOTED, place - 1))
         around = tuple(map(quoted, lines[first : first + QUOTED]))
         said = message if crash is not None else " ".join((message, *lines[-1:]))
-        kind = self._kind(node, said, crashed=crash is not None, restarted=restarted)
-        found = Exit(node, journal.now(), kind, message, around)
+        signal, faults = fatal_signal(exit_code, lines), self._hit_by(node)
+        is_bug = bool(signal) and not is_deliberate(signal, lines)
+        crashed = crash is not None or is_bug
+        kind = EXPECTED if faults else self._kind(node, said, crashed=crashed, restarted=restarted)
+        found = Exit(node, journal.now(), kind, message, around, signal, faults if is_bug else ())
         # A server that cannot start may be restarted hundreds of times.
         is_first = all((it.node, it.kind) != (node, kind) for it in self.found)
-        is_news = is_first and not self._is_hit(node)
+        is_news = is_first and not faults
         processes = self.injector.cluster.processes
         if is_news and isinstance(processes, ExplainsExits):
             self._asking.append(asyncio.create_task(self._explain(len(self.found), processes)))
@@ -109,8 +124,6 @@ class Exits:
             await task
 
     def _kind(self, node: str, message: str, *, crashed: bool, restarted: bool) -> str:
-        if self._is_hit(node):
-            return EXPECTED
         target, processes = self.injector.target, self.injector.cluster.processes
         if isinstance(target, StaysUp) and target.stays_up:
             return CRASH
@@ -130,14 +143,29 @@ class Exits:
             return False
         return not self._has_served(node, last.at_ns)
 
-    def _is_hit(self, node: str) -> bool:
-        """Whether a fault has given this server a reason to exit."""
+    def _hit_by(self, node: str) -> tuple[str, ...]:
+        """The faults that have given this server a reason to exit."""
         late_ns = 0 if self.exact else LATE_EXIT_NS
-        claims = self.injector.claims
-        if any(node in it for it in claims.of(MAY_EXIT_LATER).by_fault.values()):
-            return True
-        faults = (it for it, nodes in claims.of(MAY_EXIT).by_fault.items() if node in nodes)
-        return any(self._is_recent(it, late_ns) or self._still_fails(node, it) for it in faults)
+        return tuple(
+            fault
+            for kind in (MAY_EXIT_LATER, MAY_EXIT)
+            for fault, nodes in self.injector.claims.of(kind).by_fault.items()
+            if node in nodes
+            if kind == MAY_EXIT_LATER
+            or self._is_recent(fault, late_ns)
+            or self._still_fails(node, fault)
+        )
+
+    def _judged(self, ended: Exit) -> Exit:
+        """Refused writes excuse no crash by a signal. Only a finished fault has all its effects."""
+
+        def only_refuses_writes(fault: str) -> bool:
+            record = self.injector.records.get(fault.partition(".")[0])
+            effects = {span.kind for span in record.spans(node=ended.node)} if record else set()
+            return Effect.DISK_FAILING in effects and effects.isdisjoint(_CHANGE_DATA)
+
+        is_crash = ended.excuses and all(map(only_refuses_writes, ended.excuses))
+        return replace(ended, kind=CRASH) if is_crash else ended
 
     def _still_fails(self, node: str, fault: str) -> bool:
         """Whether a real server has served nothing since a recent fault ended.
@@ -172,6 +200,7 @@ class Exits:
         """The result of the check. None if no server has exited."""
         if not self.found:
             return None
+        self.found[:] = map(self._judged, self.found)
         kinds = Counter(it.kind for it in self.found)
         listed = [{"node": it.node, "at_ns": it.at_ns, "kind": it.kind} for it in self.found]
         figures: dict[str, Value] = {"violations": kinds[CRASH], "exits": freeze(listed)}

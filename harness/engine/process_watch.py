@@ -83,7 +83,7 @@ class ProcessWatch:
         now_s = life.seen_s = asyncio.get_running_loop().time()
         if state.state == "gone":
             del self._lives[node]
-            self._exits.add(node, life.log_offset)
+            self._exits.add(node, life.log_offset, exit_code=state.exit_code)
         elif state.pid != life.pid:
             if life.pid and state.pid and now_s - life.pid_since_s > SETTLED_S:
                 self._exits.add(node, life.log_offset, restarted=True)

@@ -32,6 +32,7 @@ ENDS = {
     "start": (Effect.DOWN, Effect.SHUT_DOWN, Effect.POWER_LOST),
     "restore_processes": (Effect.CLOCK_SKEWED,),
     "resume": (Effect.PAUSED,),
+    "restore": (Effect.DISK_DAMAGED, Effect.TAIL_LOST),
     "repair": (Effect.DISK_DAMAGED, Effect.TAIL_LOST),
 }
 """Methods that act on one node → the effects that they begin (``BEGINS``) or end."""

@@ -11,6 +11,7 @@ from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
 from harness.core.faults import Effect, FaultRecord
 from harness.core.last_words import lines_since, quoted, telling_line
+from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
@@ -140,7 +141,9 @@ async def _no_recovery(
         sentence += "" if words.endswith(left[0].healed.words) else f"; {words}"
         reason = f"no recovery within {limit_s:.0f} s from {_unfinished(left)}"
     nodes = named_in(words, cluster.nodes)
-    for node in cluster.nodes:
+    # A real server that may refuse damaged data must not hide one that has no such reason.
+    damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.seen.sets_pace else ()
+    for node in sorted(cluster.nodes, key=lambda node: node in damaged):
         if await _exits_again(cluster, node):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
             hit = [f"{it.kind} {it.id}" for it in records if _has_ended(it, node)]

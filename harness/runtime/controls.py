@@ -353,7 +353,8 @@ class Processes:
 
     async def state(self, node: str) -> ProcessState:
         answer = await self.agent.request("state", node=node)
-        return ProcessState(answer["state"], answer["pid"], self._starts[node])
+        code = answer.get("exit_code")
+        return ProcessState(answer["state"], answer["pid"], self._starts[node], code)
 
 
 class Clocks:

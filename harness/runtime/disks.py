@@ -57,6 +57,13 @@ class Disks:
     async def repair(self, node: str) -> None:
         await self._agent.request("repair", node=node)
 
+    async def is_damage_in_place(self, node: str) -> bool:
+        answer = await self._agent.request("damage_in_place", node=node)
+        return bool(answer["in_place"])
+
+    async def restore(self, node: str) -> None:
+        await self._agent.request("restore", node=node)
+
     async def end_set_up(self, *, settled: bool = False) -> None:
         await self._agent.request("end_set_up", settled=settled)
 

@@ -14,7 +14,7 @@ from harness.core.faults import Proof
 from harness.core.protocols import FaultContext, NodeStatus
 from harness.nemesis.disk import DamageFault
 from harness.nemesis.faults import state_of
-from harness.nemesis.intact import leaves_majority
+from harness.nemesis.intact import ask_non_voters, leaves_majority
 from harness.nemesis.rounds.base import SteeringFault, compact
 from harness.nemesis.selectors import DOWN, majority
 from harness.nemesis.shapes import across
@@ -44,8 +44,11 @@ class WitnessFault(SteeringFault):
     def __post_init__(self) -> None:
         super().__post_init__()
         self.damage: DamageFault | None = None
+        self.non_voters: frozenset[str] = frozenset()
 
     async def round(self, context: FaultContext, rng: Random, leader: NodeStatus) -> None:
+        if self.how == "witness-flip":  # Later in the round, no leader could answer.
+            self.non_voters = await ask_non_voters(context)
         quorum, others = majority(len(self.order)), self.followers(rng, leader.node)
         insiders, outsiders = others[:quorum], [leader.node, *others[quorum:]]
         await self.separate(context, insiders, outsiders)
@@ -92,7 +95,7 @@ class WitnessFault(SteeringFault):
         """Tries one place after the other, because only damage that is accepted can do harm."""
         self.killed[node] = None
         self.starting.add(node)
-        self.damage = DamageFault(who="one", order=(node,), how="flip")
+        self.damage = DamageFault(who="one", order=(node,), how="flip", asks_voters=False)
         await self.damage.begin(context)
         self.counts["kills"] += 1
         for _ in range(FLIPS - 1):
@@ -104,7 +107,7 @@ class WitnessFault(SteeringFault):
 
     async def _may_damage(self, context: FaultContext, node: str) -> bool:
         is_free = await state_of(context, node) == "running" and node not in context.held(DOWN)
-        return is_free and leaves_majority(context, damaged=(node,))
+        return is_free and leaves_majority(context, damaged=(node,), removed=self.non_voters)
 
     async def _repair(self, context: FaultContext) -> None:
         if self.damage is not None:

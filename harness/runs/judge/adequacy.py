@@ -189,7 +189,8 @@ def _too_few_writes(record: RunRecord) -> str:
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:
     """Whether a fault silenced at least this number of servers, or separated all of them."""
     separated = len(nodes) > 1 and cut_links([fault]).issuperset(permutations(nodes, 2))
-    exited = {*fault.nodes_with(Effect.DISK_FAILING)} & {*fault.nodes_with(Effect.RESTARTED)}
+    bad_disks = fault.nodes_with(Effect.DISK_FAILING, Effect.DISK_DAMAGED)
+    exited = {*bad_disks} & {*fault.nodes_with(Effect.RESTARTED)}
     silent = _silenced(fault).union(fault.nodes_with(Effect.ANSWERS_LOST), exited)
     return separated or len(silent.intersection(nodes)) >= number
 

@@ -7,6 +7,7 @@ from math import inf
 from harness.core import findings
 from harness.core.circumstances import STALLS, end_of, named_by, shows_data
 from harness.core.faults import Effect
+from harness.core.operations import Outcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
 
@@ -40,10 +41,18 @@ def _first_start(record: RunRecord, anomaly: Anomaly, until: float) -> list[str]
     if anomaly.kind not in (*STALLS, findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED):
         return []
     node = next(iter(anomaly.nodes), None)
+
+    def has_started_since(since_ns: float) -> bool:
+        return anomaly.kind == findings.DOES_NOT_START_AGAIN and any(
+            call.node == node and call.start > since_ns and call.outcome is Outcome.OK
+            for call in record.history.operations
+            if not call.call.function.local
+        )
+
     return [
         f"{span.nodes[0]} had not synced {span.detail} since its first start ({fault.id}). "
         "To look for other bugs, pass --settled."
         for fault in record.faults
         for span in fault.spans(Effect.FIRST_START_LOST, node=node)
-        if span.start_ns <= until
+        if span.start_ns <= until and not has_started_since(span.end_ns or inf)
     ][:1]

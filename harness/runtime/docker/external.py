@@ -200,7 +200,8 @@ class ExternalProcesses:
             async with self.locks[node]:  # Its holder is replacing the container.
                 status = await self.inspect(node)
         state = _STATES.get(status.state, "gone")
-        return ProcessState(state, status.pid or None, self.starts.get(node, 1))
+        code = status.exit_code if state == "gone" else None
+        return ProcessState(state, status.pid or None, self.starts.get(node, 1), code)
 
     async def change_version(self, node: str, *, new: bool) -> str:
         async with self.locks[node], self.starting:

@@ -1,0 +1,66 @@
+"""Tests which exits and outages a disk fault excuses."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from harness.core import findings
+from harness.core.faults import Effect, FaultRecord, Proof
+from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER, ReferenceCounts
+from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.engine.exits import Exits
+from harness.engine.refusals import unless_refused
+from harness.nemesis.faults import having
+
+FAILING = (Effect.DISK_FAILING,)
+FULL = "write: No space left on device\n"
+
+
+def during(claim, effects=(), home=None):
+    proof = Proof(True, "")
+    fault = FaultRecord(
+        "F1", "any", 5, 5, None, "", {}, proof, proof, effects=having(["n1"], *effects)
+    )
+    injector = Mock(target=None, started={"F1": 5}, records={"F1": fault}, claims=ReferenceCounts())
+    injector.claims.of(claim).take("F1", ["n1"])
+    injector.cluster = Mock(processes=None, home=lambda _: home)
+    injector.journal = Mock(now=lambda: 9, operations=[])
+    return injector
+
+
+@pytest.mark.parametrize(
+    ("effects", "code", "log", "crashes"),
+    [
+        (FAILING, -11, FULL, 1),
+        (FAILING, 135, "", 1),
+        (FAILING, -6, "", 1),
+        (FAILING, -6, FULL + "db: log.c:9: append: Assertion `n > 0' failed.", 1),
+        (FAILING, 2, "panic: nil pointer\n[signal SIGSEGV: segmentation violation]", 1),
+        (FAILING, None, "Segmentation fault (core dumped)", 1),
+        (FAILING, -6, FULL, 0),
+        (FAILING, 139, "[FATAL] fsync() returned 5\nmysqld got signal 6 ;", 0),
+        (FAILING, 2, "panic: " + FULL, 0),
+        (FAILING, 11, "got signal 15", 0),
+        ((*FAILING, Effect.SYNC_LOST), -7, "", 0),
+        ((Effect.DISK_DAMAGED,), -11, "", 0),
+    ],
+)
+def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log, crashes):
+    (tmp_path / "log.txt").write_text(log)
+    exits = Exits(during(MAY_EXIT, effects, tmp_path), exact=False)
+    exits.add("n1", exit_code=code)
+    assert exits.result().figures["violations"] == crashes
+
+
+@pytest.mark.parametrize(
+    ("kind", "nodes", "at_ns", "verdict"),
+    [
+        (findings.DOES_NOT_START_AGAIN, ("n1",), 9, Verdict.UNKNOWN),
+        (findings.DOES_NOT_START_AGAIN, ("n2",), 9, Verdict.INVALID),
+        (findings.NO_SERVICE, (), 9, Verdict.UNKNOWN),
+        (findings.NO_SERVICE, (), 1, Verdict.INVALID),
+    ],
+)
+def test_damage_excuses_only_its_node_and_later_outages(kind, nodes, at_ns, verdict):
+    result = CheckResult("any", Verdict.INVALID, "", (Anomaly(kind, "", at_ns=at_ns, nodes=nodes),))
+    assert unless_refused(result, during(MAY_EXIT_LATER)).verdict is verdict
