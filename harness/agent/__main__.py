@@ -2,8 +2,8 @@
 
 - ``harness.agent`` controls nodes that are containers. It stays in the namespaces in which it was
   started.
-- ``harness.agent cluster [FD]`` creates namespaces of its own and builds the nodes in them. It
-  passes sockets to the harness over the unix socket FD.
+- ``harness.agent cluster [FD [HOMES]]`` creates namespaces of its own and builds the nodes in them.
+  It passes sockets to the harness over the unix socket FD. The folder HOMES gets a second path.
 - ``harness.agent exported FD`` does the same, and runs each server in an exported image.
 - ``harness.agent guest`` controls servers on a machine of the user.
 - ``harness.agent hello`` prints which faults are possible on this host, and exits.
@@ -24,6 +24,7 @@ import socket
 import sys
 
 from harness.agent import abilities, namespaces
+from harness.agent.disk import temporary
 from harness.agent.network.bridge import Bridge
 from harness.agent.server import Agent
 from harness.agent.tools import log
@@ -40,6 +41,8 @@ def main(arguments: list[str]) -> int:
             asyncio.run(Agent().serve())
         elif arguments[0] == "cluster":
             namespaces.enter()
+            if arguments[2:]:
+                temporary.show_homes(arguments[2])
             passing = socket.socket(fileno=int(arguments[1])) if arguments[1:] else None
             asyncio.run(Agent(Bridge(), passing).serve())
         elif arguments[:-1] == ["exported"]:
@@ -60,7 +63,7 @@ def main(arguments: list[str]) -> int:
             sys.stdout.flush()
         else:
             log(
-                "usage: harness.agent [cluster [FD] | exported FD | "
+                "usage: harness.agent [cluster [FD [HOMES]] | exported FD | "
                 "guest [SSH_CONNECTION [PATH [SUDO]]] | hello]"
             )
             return 2

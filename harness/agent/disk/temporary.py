@@ -15,6 +15,15 @@ from pathlib import Path
 from harness.agent import linux
 
 _MEMORY = "/dev/shm"
+HOMES = Path(_MEMORY, "quorum-nodes")
+"""A second path of the folder with the nodes' homes, after :func:`show_homes`."""
+
+
+def show_homes(folder: str) -> None:
+    """Lets servers that change their user reach their homes below a private folder."""
+    _mount()
+    HOMES.mkdir()
+    linux.mount(folder, str(HOMES), "none", linux.MS_BIND | linux.MS_REC)
 
 
 @functools.cache

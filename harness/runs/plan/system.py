@@ -23,7 +23,7 @@ from harness.core.data_folders import FindsDataFolders
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
 from harness.core.operators import FitsTarget, operator_of
-from harness.core.plan import REFERENCE, RunSpec
+from harness.core.plan import REFERENCE, VM, RunSpec
 from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import (
     AcceptsExternalContainers,
@@ -264,6 +264,9 @@ class System(Hosting):
         if is_name and plugins.is_known_system(spec.target):
             yield f"target {spec.target} is only a name here: its client and servers are not used"
         yield from isolation_notes(spec)
+        if spec.server and runtime.name != "netns":
+            how = "--vm-env NAME" if runtime.name == VM else "--server 'env NAME=VALUE …'"
+            yield f"servers do not inherit your environment variables here (pass them with {how})"
         if isinstance(runtime, OnOtherMachines):
             yield from runtime.affected()
         elif self.finds_nodes:

@@ -30,10 +30,11 @@ class Process:
 
 def writers_of(log: Path) -> Iterator[Process]:
     """The processes of this host whose output goes to a node's log, the oldest first."""
-    wanted = log.resolve()
     for folder in sorted(Path("/proc").glob("[0-9]*"), key=lambda it: int(it.name)):
         with suppress(OSError):  # It has ended, or belongs to another user.
-            if any((folder / "fd" / it).readlink() == wanted for it in "12"):
+            outputs = (folder / "fd" / number for number in "12")
+            # A server may know its home by another path.
+            if any(link.readlink().name == log.name and link.samefile(log) for link in outputs):
                 argv = (folder / "cmdline").read_text(errors="replace").rstrip("\0").split("\0")
                 status = (folder / "exe").stat()
                 stamp = f"{status.st_size} {status.st_mtime_ns}"

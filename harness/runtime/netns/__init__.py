@@ -12,17 +12,20 @@ from __future__ import annotations
 import asyncio
 import functools
 import json
+import os
 import socket
+import stat
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
-from pathlib import Path
 
+from harness.agent.disk.temporary import HOMES
 from harness.agent.network import bridge
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.core.programs import programs_of
 from harness.runtime import client_network, disks
 from harness.runtime.controls import (
     AgentCluster,
@@ -31,7 +34,7 @@ from harness.runtime.controls import (
     prepare_network,
     why_unavailable,
 )
-from harness.runtime.netns import groups
+from harness.runtime.netns import environment, groups
 from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.transport import HARNESS, Agent, SubprocessTransport, agent_command
 
@@ -46,6 +49,8 @@ class NetnsCluster(AgentCluster):
     """
 
     forwarder: PortForwarder
+    homes: Mapping[str, str]
+    """The path at which each server finds its home."""
     runtime: str = "netns"
 
     def place(self, node: str) -> Place:
@@ -53,8 +58,7 @@ class NetnsCluster(AgentCluster):
 
         They include the harness's own Python, because a node sees the host's files.
         """
-        home = str(self.home(node))
-        return Place(node, self.addresses, sys.executable, HARNESS, home)
+        return Place(node, self.addresses, sys.executable, HARNESS, self.homes[node])
 
     def address(self, node: str, port: int) -> tuple[str, int]:
         return self.forwarder.address(node, port)
@@ -105,8 +109,10 @@ class NetnsRuntime:
         """Provides a cluster while the ``async with`` block runs. Then kills its processes."""
         groups.remove_orphaned()
         request = replace(request, folder=request.folder.resolve())
-        homes = [(node, str(request.folder / node)) for node in request.nodes]
-        _make_homes(homes)
+        _make_homes(request)
+        is_private = self._agent_mode == "cluster" and _needs_second_path(request)
+        folder = HOMES if is_private else request.folder
+        homes = [(node, str(folder / node)) for node in request.nodes]
         async with AsyncExitStack() as stack:
             # The agent passes single sockets over one pair, and those of clients over the other.
             pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in range(2)]
@@ -116,6 +122,8 @@ class NetnsRuntime:
                 command = agent_command(
                     sys.executable, HARNESS, self._agent_mode, str(inherited[0])
                 )
+                if is_private:
+                    command.append(str(request.folder))
                 agent = Agent(await SubprocessTransport.start(command, inherited), passed)
             stack.push_async_callback(agent.close)
             if request.disks:
@@ -158,8 +166,11 @@ async def _build(
         inside = {node: f"{home}/{disks.DATA}" for node, home in homes}
         request.say(await disks.mount(agent, inside))
 
+    inherits = getattr(request.target, "inherits_environment", False)
+    variables = environment.inherited() if inherits else {}
+
     async def spawn(node: str, spec: ServerSpec) -> None:
-        await agent.request("spawn", node=node, argv=spec.argv, env=dict(spec.env))
+        await agent.request("spawn", node=node, argv=spec.argv, env={**variables, **spec.env})
 
     forwarder = PortForwarder(agent)
     return NetnsCluster(
@@ -170,13 +181,25 @@ async def _build(
         processes=Processes(agent, spawn, forwarder.update),
         resources=Resources(agent, groups.owner_name()),
         forwarder=forwarder,
+        homes=dict(homes),
     )
 
 
-def _make_homes(homes: Sequence[tuple[str, str]]) -> None:
+def _needs_second_path(request: Provision) -> bool:
+    """Whether a server that drops root could not reach its home, because a parent is private."""
+    may_drop_root = not os.geteuid() and bool(programs_of(request.target))
+    is_open = all(parent.stat().st_mode & stat.S_IXOTH for parent in request.folder.parents)
+    return may_drop_root and not is_open and HOMES.parent.is_dir()
+
+
+def _make_homes(request: Provision) -> None:
     try:
-        for _, home in homes:
-            Path(home, disks.DATA).mkdir(parents=True, exist_ok=True)
+        for node in request.nodes:
+            (data := request.folder / node / disks.DATA).mkdir(parents=True, exist_ok=True)
+            # After a strict umask, the folder of the run still keeps the host's users out.
+            for folder in (request.folder, data.parent, data) if not os.geteuid() else ():
+                with suppress(PermissionError):  # Some file systems have no modes.
+                    folder.chmod(folder.stat().st_mode | 0o055)
     except OSError as error:
         raise EnvironmentFailure(f"cannot make a node's home: {error}") from error
 
