@@ -18,6 +18,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader, Target
 from harness.engine import start
+from harness.engine.conduct import releasing
 from harness.nemesis.faults import until
 from harness.runs.permission import confirm
 from harness.runs.plan.system import System
@@ -196,7 +197,7 @@ async def started(spec: RunSpec) -> AsyncIterator[Cluster]:
         await asyncio.to_thread(confirm, spec, system.runtime, ["those that the test injects"])
         homes = Path(folder, "nodes")
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
-        async with system.runtime.provision(request) as nodes:
+        async with system.runtime.provision(request) as nodes, releasing(nodes, target):
             await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
             made = Cluster(nodes, target, system.caller, spec.recovery_timeout_s)
             try:

@@ -10,7 +10,9 @@ from pathlib import Path
 
 from harness.core.last_words import telling_line
 from harness.core.outcome import RunOutcome
+from harness.core.public import public, redactor_for
 from harness.core.run import RunRecord
+from harness.core.user_code import TRACEBACK
 from harness.core.verdict import IDLE, Verdict
 from harness.reports import sequence
 from harness.reports.counterexample import Counterexample
@@ -30,6 +32,7 @@ from harness.reports.words import (
 )
 
 LOG_LINES = 5
+TRACEBACK_LINES = 30
 MOST_STEPS = 6
 MOST_TRANSACTIONS = 8
 MOST_SCRIPT_LINES = 48
@@ -88,7 +91,7 @@ def _details(report: Report, path: Path | None) -> tuple[str, ...]:
     out += record.extras.attempt("text of the sequence", lambda: sequence.lines(report.anomaly), [])
     if report.proof is not None:
         out += ["", *_proof(report.proof)]
-    out += ["", *_logs(report)]
+    out += ["", *_logs(report), *_traceback(report)]
     injected = f" {': '.join(filter(None, fault_summary(record)))}." if record.plan else ""
     out += _wrapped(f"{report.counts.words()}.{injected}")
     out += _checks(report)
@@ -189,6 +192,17 @@ def _logs(report: Report) -> list[str]:
             out += [f"  the log of {clean(node)} ends with"]
             out += [f"    {shorten(clean(line))}" for line in last]
     return [*out, ""] if out else out
+
+
+def _traceback(report: Report) -> list[str]:
+    """The details of a mistake in the user's code."""
+    record = report.record
+    file = record.folder / TRACEBACK
+    if report.outcome is not RunOutcome.WRONG_USAGE or not (record.plan and file.is_file()):
+        return []
+    redactor = redactor_for(record.plan.spec, record.secrets)
+    last = public(file.read_text("utf-8", "replace"), redactor).splitlines()[-TRACEBACK_LINES:]
+    return [*(f"  {shorten(clean(line))}" for line in last), ""]
 
 
 def _picture(example: Counterexample) -> list[str]:

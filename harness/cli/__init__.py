@@ -159,11 +159,14 @@ def _run(arguments: list[str]) -> int:
         return _complain(error.format_message() + where, ExitCode.USAGE, arguments)
     except KeyboardInterrupt:
         return _complain("Interrupted.", ExitCode.INTERRUPTED)
-    except OSError as error:
-        # For example a full disk, or a folder that was removed.
-        where = f"{error.filename}: " if error.filename else ""
-        return _complain(f"{where}{error.strerror or error}", ExitCode.ENVIRONMENT, arguments)
-    except Exception:
+    except Exception as error:
+        from harness.core.user_code import blamed
+
+        if isinstance(mistake := blamed(error), HarnessError):
+            return _complain(str(mistake), mistake.exit_code, arguments)
+        if isinstance(error, OSError):  # For example a full disk, or a folder that was removed.
+            where = f"{error.filename}: " if error.filename else ""
+            return _complain(f"{where}{error.strerror or error}", ExitCode.ENVIRONMENT, arguments)
         traceback.print_exc()
         return _complain("Internal error. This is a bug in the harness: please report it.", 70)
 

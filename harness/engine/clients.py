@@ -22,7 +22,9 @@ from harness.core.protocols import Client, Workload
 from harness.core.steps import changed_keys, only_reads, read_of
 from harness.core.tasks import task_group
 from harness.core.timers import TimeLimit, Timer
+from harness.core.user_code import returned
 from harness.core.values import Value
+from harness.engine.client_start import await_started
 from harness.engine.journal import Journal
 from harness.engine.routes import Route
 
@@ -343,6 +345,7 @@ class Worker:
             call = call or (self._last_read if is_idle else self.workload.next(self.thread))
             if call is None:
                 break
+            returned(call, Call, self.workload.next)
             self._last_read = self._last_read if call.function.changes else call
             node = self.route.choose(call, due_s, self._is_taken) if self.route else self.node
             if not is_idle and (extra := self.pace.extra(self.thread)):
@@ -442,15 +445,16 @@ async def perform(
     reused: TimeLimit | None = None,
 ) -> Completion:
     """Makes a call and records it. Its completion is recorded even if this task is cancelled."""
+    await await_started(client)
     index = journal.invoke(process, node, call)
     limit = (reused or asyncio.timeout)(timeout_s + GRACE_S)
     try:
         async with limit:
-            completion = await client.invoke(call, timeout_s)
+            completion = returned(await client.invoke(call, timeout_s), Completion, client.invoke)
     except BaseException as error:
         timed_out = limit.expired() and isinstance(error, TimeoutError)
         words = "timed out" if timed_out else f"{type(error).__name__}: {error}"
-        completion = Completion(Outcome.INFO, error=words)
+        completion = Completion(Outcome.INFO, error=words.partition("\n")[0])
         if not timed_out:
             raise
     finally:

@@ -10,6 +10,7 @@ from harness.core.protocols import Client
 from harness.core.steps import as_steps
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
+from harness.engine.client_start import await_started
 from harness.engine.clients import MakeClient
 
 STRIDE = 10**8
@@ -27,6 +28,10 @@ class FreshKeys:
     client: Client
     ending: str
     offset: int
+
+    async def await_started(self) -> None:
+        """Waits until the client can send a call."""
+        await await_started(self.client)
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call, with the ending added to its key."""

@@ -33,6 +33,7 @@ from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Reso
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
 from harness.core.tasks import shielded
 from harness.core.units import SECOND
+from harness.core.user_code import returned
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
 from harness.engine.overtime import Overtime
@@ -244,7 +245,7 @@ class Injector:
     async def _begin(self, fault: Fault, context: FaultContext, record: FaultRecord) -> FaultRecord:
         try:
             async with asyncio.timeout(self._limit_s(BEGIN_LIMIT_S)):
-                resolved: Resolved = await fault.begin(context)
+                resolved: Resolved = returned(await fault.begin(context), Resolved, fault.begin)
         except (HarnessError, OSError, TimeoutError) as error:
             failed = TOO_LATE if isinstance(error, LoadOver) else _NOT_INJECTED
             words = str(error) or f"no answer within {self._limit_s(BEGIN_LIMIT_S):.0f} s"
@@ -268,7 +269,7 @@ class Injector:
     async def _prove(self, fault: Fault, context: FaultContext) -> Proof:
         try:
             async with asyncio.timeout(self._limit_s(PROVE_LIMIT_S)):
-                return await fault.prove(context)
+                return returned(await fault.prove(context), Proof, fault.prove)
         except LoadOver:
             return TOO_LATE
         except (HarnessError, OSError, TimeoutError) as error:
@@ -279,7 +280,7 @@ class Injector:
         record = replace(record, healing_ns=record.healing_ns or self.journal.now())
         try:
             async with asyncio.timeout(self._limit_s(END_LIMIT_S)):
-                healed = await fault.end(context)
+                healed = returned(await fault.end(context), Proof, fault.end)
         except (HarnessError, OSError, TimeoutError) as error:
             healed = Proof(
                 False, str(error) or f"no answer within {self._limit_s(END_LIMIT_S):.0f} s"

@@ -7,6 +7,7 @@ from functools import partial
 
 from harness.core.cluster import Cluster
 from harness.core.operations import OR_PEER, Call, Completion
+from harness.engine.client_start import await_started
 from harness.engine.clients import MakeClient
 
 
@@ -25,6 +26,10 @@ class FollowingClient:
         """The nodes whose last address is that of the client's node."""
         addresses = self._cluster.addresses
         return {node: it for node, it in addresses.items() if it == addresses[self._node]}
+
+    async def await_started(self) -> None:
+        """Waits until the client can send a call."""
+        await await_started(self._client)
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call."""

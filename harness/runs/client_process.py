@@ -58,6 +58,9 @@ class _Cluster:
     def addresses(self) -> Any:
         return self.ask(attrgetter("addresses"))
 
+    def home(self, node: str) -> Any:
+        return self.ask(methodcaller("home", node))
+
     def address(self, node: str, port: int) -> Any:
         return self.ask(methodcaller("address", node, port))
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import secrets
 import threading
-import traceback
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -20,12 +19,13 @@ from harness import reports
 from harness.checker.invariants.checks import unplanned
 from harness.core.alarm import Alarm
 from harness.core.application import Application
-from harness.core.errors import HarnessError, UsageError
+from harness.core.errors import UsageError
 from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
 from harness.core.plan import VM
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
+from harness.core.user_code import blamed, save_details
 from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
@@ -185,11 +185,11 @@ def _conduct(
     runtime = prepared.runtime
     try:
         loop.run(run, runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None)
-    except (KeyboardInterrupt, asyncio.CancelledError, HarnessError) as error:
+    except (KeyboardInterrupt, asyncio.CancelledError) as error:
         done.error = error
     except Exception as error:
-        done.error = error
-        (folder.path / "crash.txt").write_text(traceback.format_exc())
+        done.error = blamed(error)
+        save_details(done.error, folder.path)
     done.interrupted = loop.interrupted
     save_rehearsal(folder.path, done.rehearsal)
     folder.finish(done.duration_ns)
@@ -230,11 +230,12 @@ def _judge(
             run_checks([*map(plugins.checker, checkers), *further], evidence, Limits(), keep)
         except KeyboardInterrupt as error:
             done.error, done.interrupted = error, True
-        except UsageError as error:  # a check cannot read the operations of its own workload
-            done.error = done.error or error
         except Exception as error:
-            done.error = error
-            (folder.path / "crash.txt").write_text(traceback.format_exc())
+            failure = blamed(error)
+            # A check may be unable to read the operations of a run that ended early.
+            if done.error is None or not isinstance(failure, UsageError):
+                done.error = failure
+                save_details(failure, folder.path)
     results += [*unexplained.values(), *done.results]
     return replace(
         record,

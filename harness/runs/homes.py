@@ -6,8 +6,9 @@ from pathlib import Path
 
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE
 from harness.runtime.disks import LISTING
+from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
-KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS)
+KEEP = ("log.txt", "trace.jsonl", REMOTE_TRACE, READINGS, CLIENT_LOG)
 """Files of a node that are kept. The others are listed in files.txt and removed."""
 
 

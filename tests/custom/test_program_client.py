@@ -20,7 +20,7 @@ sys.exit("no more")
 
 def test_a_long_log_does_not_block_and_its_last_line_explains_the_exit(tmp_path) -> None:
     (file := tmp_path / "client.py").write_text(NOISY)
-    cluster = SimpleNamespace(nodes=("n1",), addresses={"n1": "127.0.0.1"})
+    cluster = SimpleNamespace(nodes=("n1",), addresses={"n1": "127.0.0.1"}, home=tmp_path.joinpath)
 
     async def two_reads():
         client = ProgramClient(shlex.join([sys.executable, str(file)]), cluster, "n1")
@@ -29,3 +29,4 @@ def test_a_long_log_does_not_block_and_its_last_line_explains_the_exit(tmp_path)
     first, second = asyncio.run(two_reads())
     assert first.outcome is Outcome.OK
     assert second.error == "the client ended: no more"
+    assert (tmp_path / "n1/client-log.txt").read_text().count("\n") == 1_000_001

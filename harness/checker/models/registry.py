@@ -23,6 +23,7 @@ from harness.checker.models.semaphores import semaphore
 from harness.core.errors import UsageError
 from harness.core.operations import MISMATCH
 from harness.core.plugins import declared
+from harness.core.user_code import add_user_module
 from harness.core.values import Value, freeze
 
 if TYPE_CHECKING:
@@ -320,6 +321,7 @@ def _external(name: str, options: str) -> Model:
     if name in PLUGGED:
         return PLUGGED[name]
     point = external()[name]
+    add_user_module(point.module.partition(".")[0])
     try:
         model = point.load()
     except Exception as error:  # an import can raise anything

@@ -13,6 +13,7 @@ from harness.core.extras import is_strict
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import Ending, RunRecord
+from harness.core.user_code import returned, with_place
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
 from harness.histories.reading import Recorded
 from harness.runs.judge.verdict import ending_of_history
@@ -98,13 +99,13 @@ def run_checks(
     for checker in checkers:
         began = time.perf_counter()
         try:
-            result = checker.check(evidence, limits)
+            result = returned(checker.check(evidence, limits), CheckResult, checker.check)
         except UsageError as error:
             failure = failure or error
         except Exception as error:
             if is_strict():
                 raise
-            failure, words = error, f"the check has a bug ({error!r:.100})"
+            failure, words = error, f"the check has a bug: {with_place(error):.200}"
             results.append(CheckResult(checker.name, Verdict.UNKNOWN, words))
             observer(results[-1])
         else:

@@ -213,7 +213,7 @@ def of_seeds(runs: Iterable[RunSummary], *, unrepeatable: bool, interrupted: boo
     ``unrepeatable`` means that a failed simulated run did not repeat exactly. This is a bug in the
     harness.
     """
-    codes = [_of_generated(it.exit_code) for it in runs]
+    codes = [_of_generated(run) for run in runs]
     codes += [ExitCode.INTERNAL] if unrepeatable else []
     codes += [ExitCode.INTERRUPTED] if interrupted else []
     return worst_exit(codes)
@@ -229,17 +229,18 @@ def that_count_in_a_search(runs: Sequence[RunSummary]) -> Sequence[RunSummary]:
     return rest if 2 * len(rest) > len(runs) else runs
 
 
-def _of_generated(code: ExitCode) -> ExitCode:
+def _of_generated(run: RunSummary) -> ExitCode:
     """The exit code of a run whose options the harness has generated.
 
-    If these options are wrong, this is a bug in the harness, and not a mistake of the user.
+    If these options are wrong, this is a bug in the harness, and not a mistake of the user. But
+    the user's own code may have a mistake.
     """
-    return ExitCode.INTERNAL if code is ExitCode.USAGE else code
+    has_user_code = run.digest or run.spec.client or run.spec.plugins
+    is_bug = run.exit_code is ExitCode.USAGE and not has_user_code
+    return ExitCode.INTERNAL if is_bug else run.exit_code
 
 
-FAILS_A_SUITE = {
-    it.word: _of_generated(it.exit_code) for it in (RunOutcome.BROKEN, *_FAILED_TO_RUN)
-}
+FAILS_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.BROKEN, *_FAILED_TO_RUN)}
 """The outcomes that always fail a suite, with their exit codes."""
 
 MAY_FAIL_A_SUITE = {it.word: it.exit_code for it in (RunOutcome.INCONCLUSIVE, RunOutcome.UNDECIDED)}
@@ -252,8 +253,6 @@ def of_suite(suite: Suite, fail_on: Sequence[str]) -> ExitCode:
     The suite also fails if it is inconclusive. If nothing makes it fail, the exit code is VALID.
     """
     failing = FAILS_A_SUITE | {word: MAY_FAIL_A_SUITE[word] for word in fail_on}
-    if suite.covered:  # Its options are checked before each run, so the mistake is in the client.
-        failing[RunOutcome.WRONG_USAGE.word] = ExitCode.USAGE
     codes = [failing[word] for it in suite.combinations for word in it.words if word in failing]
     codes += [] if suite.is_conclusive else [ExitCode.INADEQUATE]
     return worst_exit(codes)

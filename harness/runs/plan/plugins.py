@@ -26,6 +26,7 @@ from harness.core.findings import register
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
+from harness.core.user_code import add_user_class, add_user_module, mistake
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
 from harness.workloads.application import workload_of
 from harness.workloads.definitions import define_functions
@@ -68,11 +69,13 @@ def load(kind: str, name: str) -> Any:
     if name not in points:
         own = CHECKERS if kind == "checkers" else ()
         raise unknown(what, name, [*own, *points, *PLUGGED[kind]])
+    add_user_module(points[name].module.partition(".")[0])
     try:
         return points[name].load()
     except Exception as error:  # the import runs third-party code
         where = points[name].value
-        raise EnvironmentFailure(f"{what} {name} cannot be loaded from {where}: {error}") from error
+        words = str(mistake(error, f"{what} {name} cannot be loaded from {where}"))
+        raise EnvironmentFailure(words) from error
 
 
 CLIENT_CLASSES: dict[str, type] = {}
@@ -93,6 +96,7 @@ def plug_in(file: str) -> dict[str, Any]:
     models = {it.name: it for it in vars(module).values() if isinstance(it, Model)}
     registry.PLUGGED.update(models)
     for made in _classes_in(module):
+        add_user_class(made)
         for kind, (_, method) in KINDS.items():
             if hasattr(made, method) and isinstance(getattr(made, "name", None), str):
                 PLUGGED[kind][made.name] = made
@@ -134,6 +138,7 @@ def _import(file: str, what: str) -> ModuleType:
     if not path.is_file():
         raise UsageError(f"{what} {file}: There is no such file.")
     name = f"harness_file_{path.stem}"
+    add_user_module(name)
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
     assert spec.loader is not None
@@ -143,7 +148,7 @@ def _import(file: str, what: str) -> ModuleType:
     try:
         spec.loader.exec_module(module)
     except (Exception, SystemExit) as error:  # the import runs code of the user
-        raise UsageError(f"{what} {file}: {type(error).__name__}: {error}") from error
+        raise mistake(error, f"{what} {file}") from error
     return module
 
 

@@ -51,11 +51,14 @@ class Exploration(SuiteRun):
         done = sum(it.done for it in self.made.values())
         seeds = count(self.results.next_seed(self.number))
         fresh, queue, skipped = self.explorer.combinations(done), self._queue, 0
-        while skipped < len(THEMES) and (one_by_one or queue.has_time()):
+        in_vain = 0
+        while max(skipped, in_vain) < len(THEMES) and (one_by_one or queue.has_time()):
             left_s = queue.until - time.monotonic()
             repeats = self._repeats and left_s < FOR_REPEATS * budget_s
             if not (chosen := self._repeats.pop(0) if repeats else next(fresh, None)):
                 return
+            if in_vain := in_vain + 1 if chosen.spec in self._dead_ends else 0:
+                continue
             if one_by_one and chosen.spec.time_limit_s + fmean(self._extra_s or [0]) > left_s:
                 skipped += 1
                 continue

@@ -16,6 +16,8 @@ from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLimits
 from harness.core.run import RunRecord
+from harness.core.steps import only_reads
+from harness.core.user_code import blamed
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.runs.execute import run_quietly
 from harness.runs.judge.cause import with_cause
@@ -101,7 +103,9 @@ class Job:
                 clock = time.process_time if run.simulated else time.perf_counter
                 began = clock()
                 record = run_quietly(run, Path(folder))
-            except HarnessError as error:
+            except Exception as raised:
+                if not isinstance(error := blamed(raised), HarnessError):
+                    raise
                 return RunSummary(spec, error.exit_code.name.lower(), error.exit_code, str(error))
             tried = summary_of(record, spec, clock() - began)
             if run.simulated and isinstance(run.target, HasLimits):
@@ -172,8 +176,9 @@ class SuiteJob(Job):
         if tried.interrupted:
             return tried
         faults = tuple(it.kind for it in record.faults if it.took_effect.holds)
-        successful = sum(it.outcome is Outcome.OK for it in record.history.operations)
-        tried = replace(tried, faults=faults, operations=successful)
+        successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
+        has_written = not all(map(only_reads, successful))
+        tried = replace(tried, faults=faults, operations=len(successful), has_written=has_written)
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)

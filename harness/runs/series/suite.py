@@ -14,9 +14,10 @@ from typing import Protocol
 from harness import reports
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
+from harness.core.public import public, redactor_for
 from harness.core.remote import OnOtherMachines
 from harness.core.rng import derive
-from harness.core.verdict import ExitCode
+from harness.core.verdict import ExitCode, worst_exit
 from harness.reports.words import outcome
 from harness.runs.permission import confirm, scope
 from harness.runs.plan.config import combinations
@@ -25,6 +26,7 @@ from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
 from harness.runs.series.dask_executor import distribute
+from harness.runs.series.dead_ends import DeadEnds
 from harness.runs.series.job import SuiteJob
 from harness.runs.series.worker_pool import campaign
 from harness.store import load_run
@@ -134,6 +136,8 @@ class SuiteRun:
     """What the runs with a violation have seen so far."""
     made: dict[int, Combination] = field(init=False)
     known: dict[RunSpec, int] = field(init=False)
+    _dead_ends: DeadEnds = field(default_factory=DeadEnds, init=False)
+    _code: ExitCode = field(default=ExitCode.VALID, kw_only=True)
 
     def __post_init__(self) -> None:
         self.made = self.results.combinations(self.number)
@@ -159,7 +163,7 @@ class SuiteRun:
             return error.exit_code
         finally:
             shutil.rmtree(scratch, ignore_errors=True)
-        return ExitCode.VALID
+        return self._code
 
     def _ended(self, job: SuiteJob, budget_s: float) -> Generator[RunSummary]:
         simulated = [it for it, made in self.made.items() if self._simulated(made.spec)]
@@ -207,7 +211,7 @@ class SuiteRun:
         self.queues |= dict.fromkeys(queue.numbers, queue)
         for seed in self.results.seeds(self.number):
             for number in derive(seed, "order").sample(queue.numbers, len(queue.numbers)):
-                if self.results.has(number, seed):
+                if self.results.has(number, seed) or self.made[number].spec in self._dead_ends:
                     continue
                 if not queue.has_time():
                     return
@@ -229,6 +233,10 @@ class SuiteRun:
             self.seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
             if len(group(self.seen)) > before:
                 self.progress.line(f"{self.made[number]}, seed {run.spec.seed}: {run.sentence}")
+        if self._dead_ends.add(run):
+            self._code = worst_exit([self._code, run.exit_code])
+            words = f"{self.made[number]} gets no more runs. {run.sentence}"
+            self.progress.line(public(words, redactor_for(run.spec)))
         self.progress.step(f"{self.made[number]}: {outcome(run.word)}")
 
 

@@ -14,7 +14,6 @@ import random
 import socket
 import sys
 import time
-import traceback
 from dataclasses import replace
 from importlib import machinery
 from itertools import count
@@ -28,6 +27,7 @@ from harness.core.plan import Plan
 from harness.core.protocols import HasTrace
 from harness.core.tasks import task_group
 from harness.core.units import SECOND
+from harness.core.user_code import blamed, save_details
 from harness.engine import PreparedRun, Recording, conduct
 from harness.engine.conduct import Load
 from harness.engine.style import REAL
@@ -86,11 +86,11 @@ class Guest:
                 subscribers = self._folder, self._events.append
                 await conduct(run, self._folder.nodes, "vm", subscribers, self._done)
                 ticks.cancel()
-        except HarnessError as error:
-            self._done.error = error
-        except Exception as error:  # The host may lack its class.
-            self._done.error = RuntimeError(f"in the guest: {error!r}")
-            (FOLDER / "crash.txt").write_text(traceback.format_exc())
+        except Exception as error:
+            self._done.error = failure = blamed(error)
+            save_details(failure, FOLDER)
+            if not isinstance(failure, HarnessError):  # The host may lack its class.
+                self._done.error = RuntimeError(f"in the guest: {error!r}")
         tidy_homes(self._folder.nodes)
         self._finish()
 

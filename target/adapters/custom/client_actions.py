@@ -13,6 +13,7 @@ from harness.core.operators import MEMBERS, NAME_LEADER, TRANSFER
 from harness.core.protocols import TargetOptions
 from harness.core.values import thaw
 from harness.target.adapters.custom.actions import ABOUT_A_NODE, STANDARD, Actions
+from harness.target.adapters.custom.client_errors import ClientErrors
 from harness.target.adapters.custom.client_node import Node, node_of
 from harness.target.adapters.custom.client_thread import ClientThread
 from harness.target.adapters.custom.program_client import ProgramClient
@@ -22,8 +23,10 @@ from harness.target.adapters.custom.user_client import Instance, is_sql_client
 class ClassActions(Actions):
     """Calls each action on a new object of the class, which makes no other calls."""
 
-    def __init__(self, target: object, options: TargetOptions, kind: type) -> None:
-        self._kind = kind
+    def __init__(
+        self, target: object, options: TargetOptions, kind: type, errors: ClientErrors
+    ) -> None:
+        self._kind, self._errors = kind, errors
         super().__init__(target, options)
 
     def missing(self, actions: Collection[str]) -> str | None:
@@ -52,6 +55,9 @@ class ClassActions(Actions):
             answer = await client.ask_in(thread, action, *([own.peer(node)] if node else []))
             # The answer may be a generator that calls the system.
             return await thread.run(_nodes, answer, cluster) if action == MEMBERS else answer
+        except Exception as error:
+            self._errors.add(error, cluster, at)
+            raise
         finally:
             thread.end()
             await client.close()

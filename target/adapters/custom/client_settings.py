@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import json
 
-from harness.core.operations import Outcome
+from harness.core.operations import Completion, Outcome
 from harness.core.settings import ADVICE, LIMIT_S, Settings, has_settings
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.client_thread import ClientThread
-from harness.target.adapters.custom.program_client import SETTINGS, ProgramClient
 from harness.target.adapters.custom.user_client import Instance
 
 PROGRAM_S = 0.8 * LIMIT_S
-"""The time limit for a program. It ends first, because a program need not answer."""
+"""The time limit for a program, which need not answer."""
 
 
 async def settings_of_class(kind: type, node: Node) -> Settings:
@@ -31,13 +30,11 @@ async def settings_of_class(kind: type, node: Node) -> Settings:
         await client.close()
 
 
-async def settings_of_program(program: ProgramClient) -> Settings:
-    """Sends the request ``settings`` to a program, and ends the program.
+def settings_of_program(done: Completion) -> Settings:
+    """The settings in a program's answer to the request ``settings``.
 
     A program that does not know the request may treat it as a read. So only an object counts.
     """
-    async with program:
-        done = await program.invoke(SETTINGS, PROGRAM_S)
     if done.outcome is Outcome.OK and isinstance(answer := json.loads(str(done.value)), dict):
         return Settings.of(answer)
     return Settings(advice='Let the client answer {"f": "settings"} with {"ok": {NAME: VALUE}}.')

@@ -162,3 +162,13 @@ def expand_client(command: str, cluster: Cluster, node: str) -> list[str]:
         return ",".join(map(str, own.seeds(port) if match[1] == "nodes" else [own.address(port)]))
 
     return [_PORT.sub(reached, word).replace("{node}", node) for word in words_of(command)]
+
+
+def client_ports(command: str) -> list[int]:
+    """The ports in the placeholders of a client's command."""
+    return [int(port) for _, port in _PORT.findall(command)]
+
+
+def redirect_client(command: str, node: str, address: str) -> list[str]:
+    """The command that starts a client with ``address`` in place of all servers."""
+    return [_PORT.sub(address, word).replace("{node}", node) for word in words_of(command)]

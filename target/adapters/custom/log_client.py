@@ -33,6 +33,11 @@ class LogClient(Closing):
         """Function → the call with which its consumer continues."""
         self._deliveries = 0
 
+    async def await_started(self) -> None:
+        """Waits until a client program has started."""
+        if isinstance(self._client, ProgramClient):
+            await self._client.await_started()
+
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Carries out a call. Raises UsageError if the answer has the wrong form."""
         if call.f in (POLL, CONSUME):

@@ -11,20 +11,20 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
+import re
 from contextlib import suppress
 from typing import Any
 
-from harness.core.cluster import Cluster, client_loop
-from harness.core.errors import UsageError
+from harness.core.cluster import Cluster
+from harness.core.last_words import quoted, telling_line
 from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
-from harness.core.values import freeze, thaw
+from harness.core.values import freeze
 from harness.target.adapters.closing import Closing
-from harness.target.adapters.custom.client_node import on_loop
-from harness.target.adapters.custom.command_line import expand_client
+from harness.target.adapters.custom.program_pool import START_S, ProgramPool
+from harness.target.adapters.custom.program_process import POLL_S, ProgramProcess
 from harness.target.adapters.custom.steps import answered_steps
 from harness.target.adapters.custom.user_client import plain
 
@@ -33,99 +33,110 @@ LEADER = Call("leader", "leader")
 SETTINGS = Call("settings", "settings")
 """Asks what the program asks of the system. The result is JSON text, which keeps its order."""
 
-_LONGEST_LINE = 1 << 22
-_KEPT_ERROR_BYTES = 1 << 16
+_EXCEPTION = re.compile(r"[\w.]*(Error|Exception)\b")
+"""Begins the line with an exception. In some languages, a long stack follows it."""
 
 
 class ProgramClient(Closing):
     """A client program for one node. Implements :class:`harness.core.protocols.Client`.
 
-    The program starts by the first call, in the cluster's network and with ``HARNESS_NODE`` in its
-    environment. If it does not answer in time, it is killed, and the next call starts it again.
+    It borrows a process from ``pool``, and gives it back after a time-out and when it is closed.
+    Without a pool, it has its own processes.
     """
 
     def __init__(
-        self, command: str, cluster: Cluster, node: str, options: TargetOptions | None = None
+        self,
+        command: str,
+        cluster: Cluster,
+        node: str,
+        options: TargetOptions | None = None,
+        pool: ProgramPool | None = None,
     ) -> None:
         self._options = options or TargetOptions()
-        self._command = command
+        self._pool, self._owns_pool = pool or ProgramPool(command, self._options), pool is None
         self._cluster = cluster
         self._node = node
         self._answering = node + OR_PEER if "{nodes:" in command else node
-        self._process: asyncio.subprocess.Process | None = None
-        self._watch: asyncio.Task[bytes] | None = None
+        self._process: ProgramProcess | None = None
+        self._has_session = False
+        """Whether the process may hold something that must end with this client, such as a lock."""
+        self._is_on_trial = False
+        """Whether the process has not succeeded since it failed for an earlier client."""
         self._action: Call | None = None
         self.answered = False
         """Whether the program answered the last call, even if it refused it."""
+        self.last_words: str | None = None
+        """The end of the program's standard error, if it ended during the last call."""
 
     async def start(self, _timeout_s: float) -> None:
-        """Starts the program. If that fails, the first call tries again."""
+        """Starts the program."""
+        await self.await_started()
+
+    async def await_started(self) -> None:
+        """Waits for a process that can take a call. If that fails, the call tries again."""
         with suppress(OSError):
-            await on_loop(client_loop(self._cluster), self._start)
+            await self._borrow()
+
+    async def _borrow(self) -> ProgramProcess:
+        if self._process is None:
+            self._process = await self._pool.take(self._cluster, self._node)
+            self._has_session, self._is_on_trial = False, bool(self._process.failures)
+        return self._process
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
-        """Carries out a call."""
-        return await on_loop(client_loop(self._cluster), lambda: self._invoke(call, timeout_s))
+        """Carries out a call. Raises UsageError if the program breaks the protocol."""
+        return await self._invoke(call, timeout_s)
 
     async def act(self, action: str, node: str | None) -> Completion:
         """Asks for an operator's action, which may be about a node. There is no time limit."""
         about = {"name": node, "host": self._cluster.addresses[node]} if node else None
-        self._action = call = Call(action, action, freeze(about))
-        return await on_loop(client_loop(self._cluster), lambda: self._invoke(call, None))
+        self._action = Call(action, action, freeze(about))
+        return await self._invoke(self._action, None)
 
     async def _invoke(self, call: Call, timeout_s: float | None) -> Completion:
         sent = self.answered = False
+        self.last_words = None
         try:
-            async with asyncio.timeout(timeout_s):
-                process = self._process or await self._start()
-                assert process.stdin is not None
-                assert process.stdout is not None
-                f = call.function.method or call.f
-                request = {"f": f, "key": thaw(call.key), "value": thaw(call.value)}
-                sent = True
-                process.stdin.write(json.dumps(request).encode() + b"\n")
-                await process.stdin.drain()
-                line = await process.stdout.readline()
-            answer = json.loads(line) if line else await self._raise_exit()
-            return self._answered(call, answer)
-        except (OSError, TimeoutError, ValueError) as error:
-            await self._close()
-            unknown = sent and not only_reads(call)
+            process = await self._borrow()
+            sent = not process.has_ended
+            return self._answered(call, await self._ask(process, call, timeout_s))
+        except (OSError, ValueError) as error:
             words = "timed out" if isinstance(error, TimeoutError) else str(error)
-            outcome = Outcome.INFO if unknown else Outcome.FAIL
+            outcome = Outcome.INFO if sent and not only_reads(call) else Outcome.FAIL
             return Completion(outcome, error=words, node=self._answering)
+        finally:
+            is_kept = self.answered and (self._has_session or not self._is_on_trial)
+            if not is_kept:
+                self._give_back()
 
-    async def _start(self) -> asyncio.subprocess.Process:
-        argv = expand_client(self._command, self._cluster, self._node)
-        try:
-            self._process = await asyncio.create_subprocess_exec(
-                *argv,
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.PIPE,
-                env={
-                    **os.environ,
-                    "HARNESS_NODE": self._node,
-                    "HARNESS_ISOLATION": self._options.isolation,
-                    "HARNESS_TXN_PAUSE_MS": f"{self._options.txn_pause_ms:g}",
-                },
-                start_new_session=True,
-                limit=_LONGEST_LINE,
-            )
-        except OSError as error:
-            raise UsageError(f"client {argv[0]} cannot be started: {error.strerror}") from error
-        self._watch = asyncio.create_task(_watch_until_exit(self._process))
-        return self._process
+    async def _ask(
+        self, process: ProgramProcess, call: Call, timeout_s: float | None
+    ) -> dict[str, Any]:
+        optional = call in (LEADER, SETTINGS)
+        is_stateful = call.function.session or call.function.local or call is self._options.probe
+        self._has_session |= is_stateful and not optional
+        process.send(call, optional=optional)
+        if process.start_s is None:
+            async with asyncio.timeout(START_S):
+                while process.start_s is None and not process.has_ended:  # noqa: ASYNC110
+                    await asyncio.sleep(POLL_S)
+        async with asyncio.timeout(timeout_s):
+            await process.idle.wait()
+        if process.mistake:
+            raise process.mistake
+        if process.answer is None and process.is_overdue:
+            raise TimeoutError
+        if process.answer is None:
+            self.last_words = process.errors.decode(errors="replace").strip()
+            lines = self.last_words.splitlines() or ["no error output"]
+            line = next(filter(_EXCEPTION.match, lines[:-40:-1]), lines[telling_line(lines)])
+            raise ValueError(f"the client ended: {quoted(line)}")
+        self._pool.has_answered = True
+        self._is_on_trial &= "ok" not in process.answer
+        return process.answer
 
-    async def _raise_exit(self) -> Any:
-        assert self._watch is not None
-        # A kill would reap the ended process before asyncio does, which then prints a warning.
-        errors = await asyncio.wait_for(asyncio.shield(self._watch), 1)
-        lines = errors.decode(errors="replace").strip().splitlines()
-        raise ValueError(f"the client ended: {lines[-1] if lines else 'no error output'}")
-
-    def _answered(self, call: Call, answer: Any) -> Completion:
-        self.answered = isinstance(answer, dict) and "unknown" not in answer
+    def _answered(self, call: Call, answer: dict[str, Any]) -> Completion:
+        self.answered = "unknown" not in answer
         match answer:
             case {"ok": value} if call in (LEADER, self._action):
                 return Completion(Outcome.OK, freeze(value), node=self._answering)
@@ -142,36 +153,17 @@ class ProgramClient(Closing):
                 return Completion(Outcome.OK, plain(freeze(value), call.f), node=self._answering)
             case {"fail": words}:
                 return Completion(Outcome.FAIL, error=str(words), node=self._answering)
-            case {"unknown": words}:
-                return Completion(Outcome.INFO, error=str(words), node=self._answering)
-        raise ValueError(f"not a valid answer: {json.dumps(answer)[:80]}")
+        return Completion(Outcome.INFO, error=str(answer["unknown"]), node=self._answering)
 
-    async def close(self) -> None:
-        """Ends the program. Idempotent."""
-        if self._process is not None:
-            await on_loop(client_loop(self._cluster), self._close)
-
-    async def _close(self) -> None:
+    def _give_back(self) -> None:
         process, self._process = self._process, None
         if process is not None:
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
+            if self._has_session:
+                process.end()
+            self._pool.give_back(process)
 
-
-async def _watch_until_exit(process: asyncio.subprocess.Process) -> bytes:
-    """Returns the end of a program's error output. Kills the program if the event loop ends first.
-
-    The output is read all the time, because a full pipe would block the program.
-    """
-    assert process.stderr is not None
-    errors = b""
-    try:
-        while more := await process.stderr.read(_KEPT_ERROR_BYTES):
-            errors = (errors + more)[-_KEPT_ERROR_BYTES:]
-        await process.wait()
-    except asyncio.CancelledError:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
-    return errors
+    async def close(self) -> None:
+        """Gives the process back, or ends it. Idempotent."""
+        self._give_back()
+        if self._owns_pool:
+            await self._pool.close()

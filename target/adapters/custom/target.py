@@ -12,8 +12,8 @@ from typing import Any
 
 from harness.core import logs
 from harness.core.cluster import Cluster, Place, ServerSpec
-from harness.core.errors import UsageError
-from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Outcome
+from harness.core.errors import NodeFailure, UsageError
+from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Completion, Outcome
 from harness.core.operators import NAME_LEADER, TRANSFER
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
@@ -21,10 +21,16 @@ from harness.core.settings import Settings
 from harness.core.steps import only_reads
 from harness.core.tasks import task_group
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
+from harness.core.user_code import Mistake, add_user_class, mistake, place_of, with_place
 from harness.core.values import Value, show
 from harness.target.adapters.custom.client_actions import ClassActions, ProgramActions
+from harness.target.adapters.custom.client_errors import HAS_A_MISTAKE, ClientErrors
 from harness.target.adapters.custom.client_node import Node, node_of
-from harness.target.adapters.custom.client_settings import settings_of_class, settings_of_program
+from harness.target.adapters.custom.client_settings import (
+    PROGRAM_S,
+    settings_of_class,
+    settings_of_program,
+)
 from harness.target.adapters.custom.command_line import (
     ANY_PLACE,
     expand,
@@ -33,7 +39,9 @@ from harness.target.adapters.custom.command_line import (
 )
 from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.log_client import LogClient
-from harness.target.adapters.custom.program_client import LEADER, ProgramClient
+from harness.target.adapters.custom.program_client import LEADER, SETTINGS, ProgramClient
+from harness.target.adapters.custom.program_pool import ProgramPool
+from harness.target.adapters.custom.program_start import cannot_start
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import (
     MISTAKES,
@@ -88,6 +96,9 @@ ABSENT = "no-value"
 LEADER_S = 5.0
 """The time limit for one call of a client's ``leader()``."""
 
+EXITS = 3
+"""How often a client program may exit before the load until the harness looks for the reason."""
+
 _NOT_FOUND = re.compile(r"\b404\b|KeyError|not ?found", re.IGNORECASE)
 """Matches errors with which many systems and clients answer if a key has no value."""
 
@@ -133,7 +144,13 @@ class CustomTarget:
         self._needs_set_up = hasattr(self._client, "set_up_cluster")
         self._asks_program = isinstance(self._client, str)
         """Whether it is still unknown if the client program can name the leader."""
+        self.inherits_environment = bool(options.server)
+        self._errors = ClientErrors()
+        self._pool = ProgramPool(str(self._client), options)
+        self._exits = 0
+        self._settings_answer: Completion | None = None
         if isinstance(self._client, type):
+            add_user_class(self._client)
             watch_libraries()
             # Without a workload, the client may have only methods of its own.
             needed = options.workload or has_operations(self._client)
@@ -160,7 +177,7 @@ class CustomTarget:
             self.programs, self.folders = needs_of(self._server)
         offer_other_commands(self, options)
         self.operator_actions = (
-            ClassActions(self, options, self._client)
+            ClassActions(self, options, self._client, self._errors)
             if isinstance(self._client, type)
             else ProgramActions(self, options, self._client)
         )
@@ -197,13 +214,13 @@ class CustomTarget:
 
     async def connect_clients(self, cluster: Cluster, nodes: tuple[str, ...]) -> None:
         """Starts a client for each of the nodes. Many drivers connect only for a call."""
-        probe, timeout_s = self._harmless_call(), self._options.operation_timeout_s
+        probe, timeout_s = self._stateless_call(), self._options.operation_timeout_s
+        self._errors.has_started = True  # A client process does not wait for the cluster.
 
         async def connect(node: str) -> None:
             client = self._new_client(cluster, node)
             self._waiting.setdefault(node, []).append(client)
-            # The workload's own call may change the state of the client.
-            if probe and probe is not self._options.probe and only_reads(probe):
+            if probe:
                 await client.invoke(probe, timeout_s)
             else:
                 await client.start(timeout_s)
@@ -213,18 +230,22 @@ class CustomTarget:
                 group.create_task(connect(node))
 
     async def release_resources(self, cluster: Cluster) -> None:  # noqa: ARG002
-        """Closes the clients that the load has not used."""
+        """Closes the clients that the load has not used, and ends all client programs."""
         unused, self._waiting = self._waiting, {}
         await asyncio.gather(*(it.close() for it in chain(*unused.values())))
+        if isinstance(self._client, str):
+            for task in self._leader_calls.values():
+                task.cancel()
+            await self._pool.close()
 
     def _new_client(
         self, cluster: Cluster, node: str, process: int = 0
     ) -> UserClient | ProgramClient:
         options = self._options
         if isinstance(self._client, str):
-            return ProgramClient(self._client, cluster, node, options)
+            return ProgramClient(self._client, cluster, node, options, self._pool)
         own, pauses = self._node(cluster, node), Pauses.of(options, process)
-        return UserClient(self._client, own, self._tokens, options.model, pauses)
+        return UserClient(self._client, own, self._tokens, options.model, pauses, self._errors)
 
     def reseed(self, seed: int) -> None:
         """Gives later clients another seed, because runs can share a set-up."""
@@ -242,6 +263,9 @@ class CustomTarget:
         Raises:
             UsageError: the client has a mistake.
         """
+        self._pool.end_spares()
+        if self._pool.greeting:
+            await self._start_programs(cluster)
         now = asyncio.get_running_loop().time
         began = now()
 
@@ -258,7 +282,23 @@ class CustomTarget:
                 return next(iter([*silent, *refused]), "no node runs")
             return await self._leader_problem(cluster, running)
 
-        await await_ready(problem, timeout_s)
+        try:
+            await await_ready(problem, timeout_s)
+        except NodeFailure as failure:
+            if isinstance(self._client, str) and not (self._pool.has_answered or self._exits):
+                hint = "The client has printed no answer. Does it flush each line?"
+                raise NodeFailure(f"{hint} So {failure}") from None
+            raise
+        self._errors.has_started = True
+
+    async def _start_programs(self, cluster: Cluster) -> None:
+        """Starts a program for each node, so that its start does not count as a slow recovery."""
+
+        async def start(node: str) -> None:
+            async with self._new_client(cluster, node) as client:
+                await client.start(0)
+
+        await asyncio.gather(*map(start, await running_nodes(cluster)))
 
     async def _set_up(self, cluster: Cluster) -> str:
         """Calls the client's ``set_up_cluster()`` at the first node. Returns what went wrong.
@@ -273,10 +313,10 @@ class CustomTarget:
                 await client.make()
                 await client.ask("set_up_cluster")
         except Exception as error:  # the servers may still be starting
-            words = f"set_up_cluster() raised {type(error).__name__}: {error}"
             if isinstance(error, MISTAKES):
-                raise UsageError(f"the client has a mistake: {words}") from None
-            return words + log_tail(cluster, node)
+                raise mistake(error, HAS_A_MISTAKE) from None
+            self._errors.add(error, cluster, node)
+            return f"set_up_cluster() raised {with_place(error)}{log_tail(cluster, node)}"
         self._needs_set_up = False
         return ""
 
@@ -288,6 +328,8 @@ class CustomTarget:
         Raises:
             UsageError: a read returned something else.
         """
+        if isinstance(self._client, str):
+            await self._ask_settings(cluster)
         for node in await running_nodes(cluster) if self._no_value else ():
             async with self._new_client(cluster, node) as client:
                 done = await client.invoke(Call("read", ABSENT), STATUS_S)
@@ -302,7 +344,14 @@ class CustomTarget:
         node = cluster.nodes[0]
         if isinstance(self._client, type):
             return await settings_of_class(self._client, self._node(cluster, node))
-        return await settings_of_program(ProgramClient(self._client, cluster, node, self._options))
+        return settings_of_program(self._settings_answer or await self._ask_settings(cluster))
+
+    async def _ask_settings(self, cluster: Cluster) -> Completion:
+        """If the program answers, new processes get this request, which rarely needs a server."""
+        async with self._new_client(cluster, cluster.nodes[0]) as program:
+            self._settings_answer = await program.invoke(SETTINGS, PROGRAM_S)
+        self._pool.greeting = SETTINGS if program.answered else self._stateless_call()
+        return self._settings_answer
 
     def _of_own_servers(self, settings: Mapping[str, object]) -> Mapping[str, object]:
         """Returns settings that follow from ``command``, or none if the user starts the servers."""
@@ -314,6 +363,11 @@ class CustomTarget:
             return EMPTY_READ
         functions = getattr(self, "functions", {"read"})
         return self._options.probe or next((it for it in PROBES if it.f in functions), None)
+
+    def _stateless_call(self) -> Call | None:
+        """A harmless read, but not the workload's own, which may change the state of the client."""
+        call = self._harmless_call()
+        return call if call and call is not self._options.probe and only_reads(call) else None
 
     async def _probe(self, cluster: Cluster, node: str, limit_s: float) -> tuple[bool, str]:
         """Calls a node. Returns whether it answered, and what is wrong with it, if anything."""
@@ -338,12 +392,26 @@ class CustomTarget:
             if f == "acquire" and done.outcome is Outcome.OK:
                 # Otherwise the next caller would have to wait for the lock.
                 await client.invoke(Call("release", "ready", done.value), STATUS_S)
-            if isinstance(client, UserClient) and client.mistake:
-                raise UsageError(f"the client has a mistake: {client.mistake}")
         words = "" if done.error in (None, MISMATCH) else f"{node}: {done.error}"
         if f == "read" and _NOT_FOUND.search(words):
             words += " (if a key has no value, read must return None)"
+        if isinstance(client, ProgramClient):
+            if client.last_words is not None and not self._pool.has_answered:
+                await self._explain_exit(cluster, node, call, f"{done.error}\n{client.last_words}")
+        elif client.error and not self._errors.has_started:
+            if isinstance(client.error, MISTAKES):
+                raise mistake(client.error, HAS_A_MISTAKE)
+            if words and (place := place_of(client.error)):
+                words += f" ({place})"
         return answered, words and words + log_tail(cluster, node)
+
+    async def _explain_exit(self, cluster: Cluster, node: str, call: Call, error: str) -> None:
+        """Reports a program that keeps exiting. Raises Mistake if no wait can help."""
+        self._exits = exits = self._exits + 1
+        if exits % EXITS == 0 and await cannot_start(self._pool, cluster, node, call):
+            raise Mistake(f"Before its first answer, {error}")
+        if exits == EXITS and (request := getattr(cluster, "request", None)):
+            request.say(f"Still waiting: {error.splitlines()[0]}")
 
     async def _leader_problem(self, cluster: Cluster, running: list[str]) -> str:
         """Why the nodes do not agree on a leader yet, as text.
@@ -355,6 +423,7 @@ class CustomTarget:
         if not hasattr(self, "statuses"):
             return ""
         statuses = await self._statuses(cluster, STATUS_S)
+        self._errors.raise_mistake()
         unknown = next((it for it in self._unknown_leaders if it not in cluster.nodes), None)
         if unknown is not None:
             nodes = ", ".join(cluster.nodes)
@@ -403,7 +472,7 @@ class CustomTarget:
         if isinstance(self._client, str):
             key = node, cluster.addresses[node]
             if key not in self._leader_programs:
-                program = ProgramClient(self._client, cluster, node, self._options)
+                program = ProgramClient(self._client, cluster, node, self._options, self._pool)
                 self._leader_programs[key] = program
             done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
@@ -415,5 +484,6 @@ class CustomTarget:
                 await client.make()
                 return await client.ask("leader")
         except Exception as error:  # a client may raise anything if its node is down
-            self._leader_error = f"the client's leader() raised {type(error).__name__}: {error}"
+            self._leader_error = f"the client's leader() raised {with_place(error)}"
+            self._errors.add(error, cluster, node)
             return None

@@ -37,6 +37,7 @@ from harness.core.timers import TimeLimit
 from harness.core.transactions import TXN
 from harness.core.values import Value, freeze, thaw
 from harness.target.adapters.closing import Closing
+from harness.target.adapters.custom.client_errors import ClientErrors
 from harness.target.adapters.custom.client_node import Node, on_loop
 from harness.target.adapters.custom.client_thread import ClientThread
 from harness.target.adapters.custom.connections import begin_call, open_connections
@@ -57,7 +58,7 @@ _DATA = frozenset({type(None), bool, int, str, bytes, list, tuple})
 """The usual types of answers. They are faster to recognise than an awaitable."""
 
 MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError, UsageError)
-"""Exceptions that come from a mistake in the user's class, not from the system."""
+"""Exceptions that come from a mistake in the user's class, as long as there are no faults."""
 
 
 @cache
@@ -121,6 +122,7 @@ class UserClient(Closing):
         tokens: dict[Value, Any] | None = None,
         model: str | None = None,
         pauses: Pauses | None = None,
+        errors: ClientErrors | None = None,
     ) -> None:
         """``tokens`` maps each lock token in the history to the token that the system returned.
 
@@ -135,8 +137,9 @@ class UserClient(Closing):
         self._limit = TimeLimit()
         self.answered = False
         """Whether the system answered the last call, even if it refused it."""
-        self.mistake = ""
-        """A mistake in the user's class, if a call has shown one."""
+        self.error: Exception | None = None
+        """The last exception that a call has raised."""
+        self._errors = errors
 
     async def start(self, timeout_s: float) -> None:
         """Creates the user's object. If that fails, the first call tries again."""
@@ -149,7 +152,9 @@ class UserClient(Closing):
             self._ended(Outcome.FAIL, error)
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
-        """Carries out a call."""
+        """Carries out a call. Raises UsageError if the class has shown a mistake."""
+        if self._errors:
+            self._errors.raise_mistake()
         self.answered = False
         tried = begin_call(self._node)
         fresh = self._instance is None
@@ -175,17 +180,22 @@ class UserClient(Closing):
             # the library may have sent the request before the attempt that failed. Connections that
             # a library makes in its own threads are not seen here, so they prove nothing.
             unsent = fresh and len(tried) == 1 and shared.isdisjoint(tried) and _was_refused(error)
-            return self._ended(Outcome.FAIL if unsent or only_reads(call) else Outcome.INFO, error)
+            outcome = Outcome.FAIL if unsent or only_reads(call) else Outcome.INFO
+            return self._ended(outcome, error, call.f)
+        if self._errors:
+            self._errors.working.add(call.f)
         return self._answered(call, answer)
 
-    def _ended(self, outcome: Outcome, error: Exception) -> Completion:
+    def _ended(self, outcome: Outcome, error: Exception, f: str = "") -> Completion:
         if self._instance is not None:
             self._instance.abandon()
             self._instance = None
         words = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
         words = "timed out" if isinstance(error, TimeoutError) else words
-        if isinstance(error, MISTAKES):
-            self.mistake = words
+        self.error = error
+        if self._errors:
+            self._errors.add(error, self._node._cluster, self._node.name, f)
+            self._errors.raise_mistake()
         return Completion(outcome, error=words, node=self._node.answering)
 
     def _answered(self, call: Call, answer: Any) -> Completion:

@@ -17,6 +17,7 @@ from math import ceil
 from typing import Any
 
 from harness.core.errors import Failed, UsageError
+from harness.core.user_code import mistake
 from harness.sql.dialects import (
     ASK_VERSION,
     BEGIN,
@@ -26,6 +27,7 @@ from harness.sql.dialects import (
     dialect_of_library,
     dialect_of_version,
 )
+from harness.target.adapters.custom.client_errors import HAS_A_MISTAKE
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.client_thread import ClientThread
 from harness.target.adapters.custom.user_client import CLOSE_S, MISTAKES
@@ -265,7 +267,7 @@ class Session:
         except MISTAKES as error:
             if isinstance(error, UsageError):
                 raise
-            raise UsageError(f"the client has a mistake: {type(error).__name__}: {error}") from None
+            raise mistake(error, HAS_A_MISTAKE) from None
         if hasattr(made, "raw_connection"):  # an engine of SQLAlchemy
             made = made.raw_connection()
         if hasattr(made, "dbapi_connection"):  # a connection of its pool

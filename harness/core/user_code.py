@@ -1,0 +1,161 @@
+"""Tells mistakes in the user's code from bugs of the harness, by where the code lives."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+from types import CodeType, FrameType
+from typing import TypeVar
+
+from harness.core.errors import HarnessError, UsageError
+
+T = TypeVar("T")
+
+TRACEBACK = "crash.txt"
+"""The file in a run's folder with the details of the error that ended the run."""
+
+_modules: set[str] = set()
+
+
+class Mistake(UsageError):
+    """The user's code is wrong. Details, such as a traceback, follow the message's first line."""
+
+
+def add_user_module(name: str) -> None:
+    """Records that a module or package has a client or a plug-in, unless it is the harness."""
+    if name.partition(".")[0] != "harness":
+        _modules.add(name)
+
+
+def add_user_class(kind: type) -> None:
+    """Records the module of a class, and those of its bases that are not installed."""
+    add_user_module(kind.__module__)
+    for base in kind.__mro__:
+        file = getattr(sys.modules.get(base.__module__), "__file__", None)
+        if file and not _is_library(base.__module__, file):
+            add_user_module(base.__module__)
+
+
+def _is_library(module: str, file: str) -> bool:
+    package = module.partition(".")[0]
+    is_installed = not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)
+    return is_installed or package == "harness" or package in sys.stdlib_module_names
+
+
+def _is_added(module: str) -> bool:
+    return any(f"{module}.".startswith(f"{name}.") for name in _modules)
+
+
+def _module(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
+
+
+def _is_users(frame: FrameType) -> bool:
+    """Whether code is in a module that the user has passed, or in a file that is not installed."""
+    module, file = _module(frame), frame.f_code.co_filename
+    return not file.startswith("<") and (_is_added(module) or not _is_library(module, file))
+
+
+def _frames(error: BaseException) -> list[tuple[FrameType, int]]:
+    """The frames of a traceback with their lines, from the first one in a module of the user."""
+    frames = [*traceback.walk_tb(error.__traceback__)]
+    while frames and not _is_added(_module(frames[0][0])):
+        del frames[0]
+    return frames
+
+
+def _place(code: CodeType, line: int = 0) -> str:
+    return f"{Path(code.co_filename).name}, line {line or code.co_firstlineno}"
+
+
+def _misfit(error: BaseException) -> str:
+    """The place of a definition that lacks a member or a parameter, and is in no traceback."""
+    if isinstance(error, AttributeError):
+        kind = error.obj if isinstance(error.obj, type) else type(error.obj)
+        file = getattr(sys.modules.get(kind.__module__), "__file__", None)
+        return Path(file).name if file and _is_added(kind.__module__) else ""
+    if isinstance(error, TypeError):
+        called = str(error).partition("() ")[0]  # Python names the function only in the message.
+        for name in filter(_is_added, reversed([*sys.modules])):
+            definition: object = sys.modules[name]
+            for part in called.split("."):
+                definition = getattr(definition, part, None)
+            if definition is None or not _is_added(getattr(definition, "__module__", None) or ""):
+                continue
+            code = getattr(definition, "__code__", None)
+            is_written = code and not code.co_filename.startswith("<")
+            return (
+                _place(code)
+                if code and is_written
+                else Path(sys.modules[name].__file__ or name).name
+            )
+    return ""
+
+
+def place_of(error: BaseException) -> str:
+    """The user's file and line that an exception came from. Empty if there is none."""
+    if isinstance(error, SyntaxError) and error.filename and error.filename.endswith(".py"):
+        return f"{Path(error.filename).name}, line {error.lineno}"
+    places = [_place(frame.f_code, line) for frame, line in _frames(error) if _is_users(frame)]
+    return places[-1] if places else _misfit(error)
+
+
+def is_raised_by_user(error: BaseException) -> bool:
+    """Whether the user's own code raised an exception, and no library that it called."""
+    frames = _frames(error)
+    return _is_users(frames[-1][0]) if frames else bool(_misfit(error))
+
+
+def is_typo(error: BaseException) -> bool:
+    """Whether the user's code has a wrong name or signature, which no fault can explain."""
+    is_unknown = type(error) is NameError or isinstance(error, ImportError)
+    is_in_module = isinstance(error, AttributeError) and inspect.ismodule(error.obj)
+    # A constructor may get its arguments from an answer, and an object its attributes.
+    frames = _frames(error)
+    is_of_self = not frames or getattr(error, "obj", error) is frames[0][0].f_locals.get("self")
+    return bool(is_unknown or is_in_module or is_of_self) and is_raised_by_user(error)
+
+
+def with_place(error: BaseException) -> str:
+    """An exception in one line, with its place in the user's code."""
+    words = f"{type(error).__name__}: {error}".partition("\n")[0].removesuffix(": ")
+    place = place_of(error)
+    return words if place in words else f"{words} ({place})"
+
+
+def mistake(error: BaseException, lead: str = "Your code has a mistake") -> Mistake:
+    """Describes an exception. The traceback begins where the harness called the user's code."""
+    trace = traceback.TracebackException.from_exception(error)
+    del trace.stack[: len(trace.stack) - len(_frames(error))]
+    is_of_group = isinstance(error.__cause__, BaseExceptionGroup)  # It would repeat the error.
+    details = "".join(trace.format(chain=not is_of_group)).rstrip()
+    return Mistake(f"{lead}: {with_place(error)}\n{details}")
+
+
+def blamed(error: Exception) -> Exception:
+    """A :class:`Mistake` if an unexpected exception came from the user's code, else the same."""
+    return mistake(error) if not isinstance(error, HarnessError) and place_of(error) else error
+
+
+def save_details(error: Exception, folder: Path) -> None:
+    """Writes the traceback of an unexpected exception, or the details of a mistake."""
+    if isinstance(error, Mistake):
+        details = str(error).partition("\n")[2]
+    else:
+        details = (
+            "" if isinstance(error, HarnessError) else "".join(traceback.format_exception(error))
+        )
+    if details:
+        (folder / TRACEBACK).write_text(details.rstrip() + "\n", "utf-8", "replace")
+
+
+def returned(result: T, wanted: type, method: Callable[..., object]) -> T:
+    """Returns the result of a method. Raises TypeError if a user's method returned another type."""
+    if isinstance(result, wanted) or not _is_added(method.__module__):
+        return result
+    raise TypeError(
+        f"{method.__qualname__}() returned {result!r:.60}, but must return a {wanted.__name__}"
+    )

@@ -1,0 +1,55 @@
+"""What the command of ``--server`` gets from its caller: variables, and a way to its data."""
+
+import asyncio
+import os
+import shlex
+import shutil
+
+import pytest
+
+from harness.core.cluster import Provision
+from harness.core.plan import RunSpec
+from harness.runs.plan.system import System
+from tests.cli.commands import need
+
+pytestmark = pytest.mark.netns
+
+
+def output_of(script, folder, *, disks=False):
+    need("netns")
+    server = shlex.join(["sh", "-c", f"{script}; echo ended"])
+    system = System(RunSpec(target="custom", server=server, client="cat", runtime="netns", nodes=1))
+    if disks and (reason := system.runtime.lacks("disk")):
+        pytest.skip(reason)
+
+    async def run():
+        request = Provision("server", ("n1",), folder, target=system.target, disks=disks)
+        async with system.runtime.provision(request) as cluster, asyncio.timeout(60):
+            await cluster.processes.launch("n1", system.target.server(cluster.place("n1")))
+            while "ended" not in (log := (folder / "n1/log.txt").read_text()):  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+        return log.splitlines()[:-1]
+
+    return asyncio.run(run())
+
+
+def test_variables_reach_the_server_unless_they_describe_the_host(tmp_path, monkeypatch):
+    for name in ("DEFECT", "http_proxy", "XDG_DATA_HOME"):
+        monkeypatch.setenv(name, "x")
+    script = 'echo "$DEFECT,$http_proxy,$XDG_DATA_HOME"; basename "$HOME"'
+    assert output_of(script, tmp_path / "nodes") == ["x,,", "n1"]
+
+
+@pytest.mark.skipif(
+    bool(os.geteuid()) or not shutil.which("setpriv"), reason="needs root and setpriv"
+)
+@pytest.mark.parametrize("disks", [False, True])
+def test_a_server_that_drops_root_reaches_its_data_below_a_private_folder(tmp_path, disks):
+    write = "sh -c 'id -u >{data}/user; cat {data}/user'"
+    script = f"chown 65534 {{data}}; setpriv --reuid 65534 --regid 65534 --clear-groups {write}"
+    before = os.umask(0o077)
+    try:
+        assert output_of(script, tmp_path / "private/nodes", disks=disks) == ["65534"]
+    finally:
+        os.umask(before)
+    assert (tmp_path / "private").stat().st_mode & 0o777 == 0o700
