@@ -104,7 +104,7 @@ class Service:
         first_ns = min((it.asked_ns for it in faults), default=FOREVER)
         before = [it for it in self.calls if (it.end or it.start) < first_ns]
         steady: list[Operation] = []
-        for node in {*map(called_node, before)}:
+        for node in dict.fromkeys(map(called_node, before)):
             early = [it for it in before if called_node(it) == node][:FIRST_CALLS]
             if served := self.served(early):
                 # An outage may have begun after these, so later failures do not count.

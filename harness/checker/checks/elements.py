@@ -259,7 +259,7 @@ def losses(keys: Sequence[GrowOnly], acknowledged: int) -> tuple[Loss, ...]:
 
 
 def _lacking(kind: str, known: GrowOnly, lacks: frozenset[Value], read: Read) -> Anomaly:
-    first = sorted(lacks, key=lambda value: known.elements[value].start)
+    first = sorted(lacks, key=lambda value: known.elements[value].operation.index)
     names = ", ".join(show(value) for value in first[:NAMED])
     names += f" and {len(first) - NAMED:,} more" if len(first) > NAMED else ""
     whole = counted(len(known.acknowledged) + known.others, "acknowledged addition")
@@ -287,7 +287,7 @@ def out_of_order(growth: GrowOnly, budget: Budget) -> Iterator[Anomaly]:
         inside = [growth.elements[value] for value in read.present & growth.elements.keys()]
         if not inside:
             continue
-        latest = max(inside, key=lambda element: element.start)
+        latest = max(inside, key=lambda element: (element.start, element.operation.index))
         for element in acknowledged:
             if (element.acknowledged or 0) >= latest.start:
                 break

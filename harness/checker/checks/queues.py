@@ -179,7 +179,7 @@ def ending(key: Value, operations: Sequence[Operation]) -> Flow:
     changes = {*late[:1], *late[-1:], *between(late, "start", last[0].start, last[0].start)}
     changes.update(between(done, "end", low=last[0].start)[:1])
     unanswered = of_form(dequeues, lambda it: it.outcome is Outcome.INFO)
-    return Flow(key, [*kept, *changes, *unanswered, *last])
+    return Flow(key, [*kept, *sorted(changes, key=lambda op: op.index), *unanswered, *last])
 
 
 def _wrong(known: Flow, budget: Budget) -> Iterator[Anomaly]:

@@ -49,8 +49,8 @@ class SetCheck(GrowOnlyCheck):
             only_small = (small.present - large.present) & elements
             only_large = (large.present - small.present) & elements
             if only_small and only_large:
-                first = min(only_small, key=lambda value: known.elements[value].start)
-                other = min(only_large, key=lambda value: known.elements[value].start)
+                first = min(only_small, key=lambda value: known.elements[value].operation.index)
+                other = min(only_large, key=lambda value: known.elements[value].operation.index)
                 late, early = sorted((small, large), key=lambda read: -read.end)
                 yield anomaly(
                     findings.READS_THAT_DISAGREE,

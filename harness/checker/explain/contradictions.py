@@ -12,7 +12,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from itertools import accumulate
+from itertools import accumulate, filterfalse, islice
 from typing import NamedTuple
 
 from harness.checker.model import T, Traffic
@@ -48,7 +48,8 @@ def in_collection(
         if not other.needs or place == culprit or other.needs == found:
             continue
         seen = frozenset(other.needs)
-        more, less = tuple(seen - there)[:1], tuple(there - seen)[:1]
+        more = tuple(islice(filterfalse(there.__contains__, other.needs), 1))
+        less = tuple(islice(filterfalse(seen.__contains__, found), 1))
         if more and ends[place] < starts[culprit]:
             patterns["an earlier read has more"] = Guess((place,), more)
         if more and less:

@@ -98,7 +98,7 @@ def _read_order(
         held, readers = items, reads[items]
         after[began] += readers
         last = node(began, *readers)
-    after[last] += (adds[value] for value in adds.keys() - {*held})
+    after[last] += sorted(adds[value] for value in adds.keys() - {*held})
     return []
 
 
@@ -108,7 +108,7 @@ def _difference(held: Elements, items: Elements) -> tuple[Sequence[Value], Seque
     For lists, these are the elements after the first difference.
     """
     if isinstance(items, frozenset):
-        return [*items.difference(held)], [*frozenset(held) - items]
+        return sorted(items.difference(held), key=repr), sorted(frozenset(held) - items, key=repr)
     old = tuple(held)
     same = len(old) if items[: len(old)] == old else common_length(old, items)
     return items[same:], old[same:]

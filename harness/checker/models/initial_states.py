@@ -286,7 +286,7 @@ def without_appended(
     states: set[str | tuple[object, ...]] = {state}
     for removed in range(len(before) + len(concurrent) + 1):
         if removed >= len(before):
-            yield from states
+            yield from sorted(states, key=len)
         states = {
             item[: len(item) - len(piece)]
             for item in states

@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import filterfalse
 from math import inf
 
 from harness.checker.model import (
@@ -240,8 +241,8 @@ def _show_set(state: State) -> str:
 def _set_traffic(action: Action, initial: frozenset[Value]) -> Traffic:
     if action.f == "add":
         return Traffic(brings=(action.value,))
-    members = _members(action.result) if _answered(action) else frozenset()
-    return Traffic(needs=tuple(members - initial if initial else members))
+    listed = action.result if _answered(action) and isinstance(action.result, tuple) else ()
+    return Traffic(needs=tuple(filterfalse(initial.__contains__, dict.fromkeys(listed))))
 
 
 def counter(name: str, initial: int, unmade: int) -> Model:
