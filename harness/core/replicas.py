@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import eq
 
 from harness.core.columns import of_form, samples
 from harness.core.operations import READS, Operation, Outcome
@@ -30,10 +31,13 @@ class Copy:
     read: Operation
     age_ns: int
 
-    def __str__(self) -> str:
+    def words(self, other: Copy) -> str:
+        """The value and its replica. A long value is cut to where it differs from the other one."""
         value = show(self.value)
-        value = value if len(value) <= SHOWN else f"…{value[-SHOWN:]}"
-        return f"{value} at {self.read.node or self.read.who}"
+        same = [*map(eq, value, show(other.value)), False].index(False)
+        start = max(0, min(same - SHOWN // 2, len(value) - SHOWN))
+        before, after = "…" if start else "", "…" if value[start + SHOWN :] else ""
+        return f"{before}{value[start : start + SHOWN]}{after} at {self.read.node or self.read.who}"
 
 
 def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
@@ -52,7 +56,7 @@ def copies(operations: Sequence[Operation]) -> Mapping[Value, list[Copy]]:
         for key, value in answers(read):
             if key in changed and read.start > changed[key]:
                 if are_sets and isinstance(value, tuple):
-                    value = tuple(sorted(value, key=show))
+                    value = tuple(sorted({*value}, key=show))
                 value = None if value in ("", ()) else value
                 copy = Copy(key, value, read, read.start - changed[key])
                 found.setdefault(key, {})[read.node or read.who] = copy
@@ -94,5 +98,6 @@ def difference_words(found: Sequence[tuple[Copy, Copy]], *, timed: bool = True) 
     key = "the value" if one.key is None else f"key {show(one.key)}"
     age = f"{show_ms(one.age_ns)} " if timed else ""
     return (
-        f"The replicas differ{keys}. Even {age}after its last write, {key} was {one} and {other}."
+        f"The replicas differ{keys}. Even {age}after its last write, {key} was "
+        f"{one.words(other)} and {other.words(one)}."
     )
