@@ -375,7 +375,7 @@ SKIPPED_RECORD, POLL_WENT_BACK, REORDERED_SENDS = _group(
     "broke the order of a log",
     ("skipped record", "A poll left out a record and returned a later one."),
     ("poll went back", "A poll returned an offset that its consumer had passed."),
-    ("reordered sends", "The later of two sends of one client has the lower offset."),
+    ("reordered sends", "The later of two successive sends has the lower offset."),
 )
 STUCK_CONSUMER, UNDELIVERED_RECORD = _group(
     Severity.OTHER,

@@ -77,7 +77,7 @@ def possible_logs(history: list[Any]) -> Iterator[Stored]:
 
 def explains(stored: Stored, history: list[Any]) -> bool:
     for (key, _, at, one), (other_key, _, later, other) in combinations(stored, 2):
-        ordered = one is other or (one.process == other.process and one.outcome is Outcome.OK)
+        ordered = one is other or one.outcome is Outcome.OK
         if key == other_key and (at == later or (ordered and at > later)):
             return False
     for it in (it for it in history if it.call.f == "poll"):

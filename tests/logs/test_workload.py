@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import cached_property
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -179,6 +180,54 @@ def test_only_the_user_limits_redelivery(promised_s: float | None, verdict: Verd
     result = check(history(SlowGroup(), recovery_s=promised_s or 30), promised_s=promised_s)
     words = result.anomalies[0].sentence if result.anomalies else result.reason
     assert (result.verdict, "--recovery-timeout" in words) == (verdict, promised_s != 60)
+
+
+class OpenTransaction(Broker):
+    """Its first transaction gets no answer, and holds back later records for 60 s."""
+
+    until: float = 0
+
+    def transact(self, records: Any, abort: bool) -> Any:
+        if self.until:
+            return super().transact(records, abort)
+        self.until, self.held = asyncio.get_running_loop().time() + 60, records[0][0]
+        self.stable = self.newest.get(self.held, -1)
+        raise TimeoutError
+
+    @cached_property
+    def newest(self) -> dict[str, int]:
+        return {}
+
+    def send(self, key: str, value: int) -> Any:
+        self.newest[key] = super().send(key, value)
+        return self.newest[key]
+
+    def poll(self, key: str, offset: int) -> Any:
+        is_open = asyncio.get_running_loop().time() < self.until and key == self.held
+        return [got for got in super().poll(key, offset) if not is_open or got[0] <= self.stable]
+
+    def deliver(self, key: str, done: int) -> Any:
+        is_open = asyncio.get_running_loop().time() < self.until
+        return (done, []) if is_open else super().deliver(key, done)
+
+
+@pytest.mark.parametrize(
+    ("bug", "promised_s", "verdict"),
+    [
+        ("", None, Verdict.UNKNOWN),
+        ("", 30, Verdict.INVALID),
+        ("", 90, Verdict.VALID),
+        ("drops", None, Verdict.INVALID),
+    ],
+)
+def test_only_the_user_limits_open_transactions(
+    bug: str, promised_s: float | None, verdict: Verdict
+) -> None:
+    result = check(
+        history(OpenTransaction(bug), recovery_s=promised_s or 30), promised_s=promised_s
+    )
+    is_lost = findings.LOST_RECORD in {anomaly.kind for anomaly in result.anomalies}
+    assert (result.verdict, is_lost) == (verdict, verdict is Verdict.INVALID)
 
 
 def test_a_lost_answer_restarts_the_time_for_redelivery() -> None:

@@ -23,6 +23,11 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.service import LEAST_CALLS
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
+BLOCKED = (
+    "A transaction without an answer may still be open, and hold them back. To decide this, make a "
+    "run with a --recovery-timeout above the system's time-out for transactions"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class LogCheck:
@@ -70,6 +75,13 @@ def flaws(
         budget.check()
         polls = Polls(facts, log)
         yield from polls.lost.values()
+        if recovery_s:
+            yield from polls.blocked
+        elif polls.blocked:
+            doubts.append(BLOCKED)
+        if faults is None and not log.final_polls and (stuck := next(polls.left_waiting(), None)):
+            words = explain(stuck, log).sentence
+            doubts.append(f"a consumer is stuck, unless a fault lasted until the end. {words[:-1]}")
         yield from log.contradictions()
         yield from sends.wrong_records(log)
         yield from sends.reordered_sends(log)
@@ -80,10 +92,13 @@ def flaws(
 
 
 def losses(history: History, budget: Budget) -> Iterator[Loss]:
-    """The acknowledged sends that each log has lost."""
+    """The acknowledged sends that each log has lost, in a run that has a loss."""
     facts = Facts(as_objects(history.operations), budget)
-    for log in facts.values():
-        lost = [it for it in Polls(facts, log).lost.values() if it.kind == findings.LOST_RECORD]
+    polled = [(log, Polls(facts, log)) for log in facts.values()]
+    is_certain = any(polls.lost for _, polls in polled)  # If not, the user's time limit decided.
+    for log, polls in polled:
+        gone = polls.lost.values() if is_certain else polls.blocked
+        lost = [flaw for flaw in gone if flaw.kind == findings.LOST_RECORD]
         senders = (log.senders[it.value] for it in lost)
         if done := tuple(it for it in senders if it.outcome is Outcome.OK):
             yield Loss(len(done), explain(lost[0], log), {}, done)
@@ -116,13 +131,14 @@ def _doubt(operations: Sequence[Operation], facts: Facts, doubts: list[str]) -> 
             return f"no {it.call.f} succeeded ({it.error or 'no reason was recorded'})"
     if not any(it.readers for it in facts.values()):
         return "no consumer got a record"
-    has_end = any(it.final for it in samples(operations))
+    final = {call.call.f for call in samples(operations) if call.final}
+    has_end = bool(final - {logs.CONSUME, logs.COMMITTED})  # A group does not read all again.
     if unread := sum(
         len(it.places) + len(it.unplaced) - len(it.kept if has_end else it.readers)
         for it in facts.values()
     ):
         words = f"no {'final ' * has_end}poll returned {unread:,} of the records"
-        return f"{words}. {groups.ONLY_LATE}"
+        return f"{words}. {BLOCKED if BLOCKED in doubts else groups.ONLY_LATE}"
     if not has_end and (dropped := sum(map(_only_in_failed_calls, facts.values()))):
         return f"only calls that failed got {dropped:,} of the records"
     return doubts[0] if doubts else ""

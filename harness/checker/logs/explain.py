@@ -35,7 +35,7 @@ _SENTENCES = {
     "had committed that much",
     findings.SKIPPED_RECORD: "{who} skipped {record}",
     findings.POLL_WENT_BACK: "{who} had reached offset {other}, and then got {record}",
-    findings.REORDERED_SENDS: "{who} sent {record} after its record at offset {other}",
+    findings.REORDERED_SENDS: "{who} sent {record} after the record at offset {other}",
     findings.STUCK_CONSUMER: "{who} got nothing for {waited}, although another consumer had got "
     "{record}",
     findings.UNDELIVERED_RECORD: "no member of the group got {record} within "

@@ -110,9 +110,9 @@ class Log:
         self.senders[value] = by
         if not committed:
             self.uncommitted[value] = by
-        if type(offset) is int:
+        if type(offset) is int and offset >= 0:
             self.answers[value] = offset
-        elif offset is None:
+        elif offset is None or type(offset) is int:  # Drivers return -1 for an unknown offset.
             self.unplaced.append(value)
         else:
             raise TypeError(offset)

@@ -3,13 +3,16 @@
 A poll may be late, and offsets may have gaps. So a poll *misses* only a known record that it has
 passed. A record is lost if no final read has it, and a final poll has missed it or waited for it in
 vain. Without final reads, it is lost if a poll has missed it and no consumer ever got it.
+
+Kafka delivers nothing beyond the first record of an open transaction, until that expires. So
+waiting for a record that may be behind one proves a loss only if the user has set a time limit.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from functools import cached_property, partial
 from heapq import heappop, heappush
 from itertools import filterfalse, groupby
 from math import inf
@@ -17,7 +20,7 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from harness.checker.logs.facts import Facts, Flaw, Log, Poll, Records
-from harness.core import findings
+from harness.core import findings, logs
 from harness.core.operations import Operation, Outcome
 from harness.core.replicas import SETTLED_NS
 from harness.core.service import called_node
@@ -48,7 +51,12 @@ class Wait(NamedTuple):
 
 
 class Polls:
-    """The polls of one log. ``lost`` has a flaw for each lost value."""
+    """The polls of one log.
+
+    Attributes:
+        lost: a flaw for each lost value.
+        blocked: the same for the values that an open transaction may hold back.
+    """
 
     def __init__(self, facts: Facts, log: Log) -> None:
         self._facts, self._log = facts, log
@@ -57,7 +65,13 @@ class Polls:
         self._follow()
         last = (_waits(it, SETTLED_NS, last_only=True) for it in _by_consumer(log.final_polls))
         self._waits = [it for some in last for it in some]
-        self.lost = {it.value: it for it in self._losses()}
+        self.lost = {flaw.value: flaw for flaw in (*self._passed(), *self._overtaken())}
+        self.blocked: list[Flaw] = []
+        for flaw in self._awaited():
+            if self._may_be_blocked(flaw):
+                self.blocked.append(flaw)
+            else:
+                self.lost[flaw.value] = flaw
 
     def _follow(self) -> None:
         log, order = self._log, self._log.order
@@ -88,9 +102,10 @@ class Polls:
                 break
             place = offset + 1
 
-    def _losses(self) -> Iterator[Flaw]:
+    def _passed(self) -> Iterator[Flaw]:
+        """The records that are lost because a poll has passed their offsets."""
         log = self._log
-        if len(log.kept) == len(log.places) and not log.unplaced:
+        if len(log.kept) == len(log.places):
             return
         missed = _last_to_miss(log.order, self._gaps)
         if log.rivals:
@@ -99,7 +114,6 @@ class Polls:
         # A consumer that does not know its place begins where another one has stopped.
         joined = [(it[2][0][0], it[0]) for it in log.polls if it[1] is None and it[2]]
         top, joiner = max(joined, key=lambda it: it[0], default=(0, None))
-        wait = min(self._waits, key=lambda it: it.offset, default=None)
         gone = filterfalse(log.kept.__contains__, log.places)
         for value in (it for it in gone if it not in log.invalid):
             offset = log.places[value]
@@ -109,11 +123,44 @@ class Polls:
             if poll and (poll.final or unseen):
                 proof = log.witness(offset, value), poll
                 yield Flaw(findings.LOST_RECORD, log.key, offset, value, proof)
-            elif wait and offset >= wait.offset:
-                waited = log.witness(offset, value), wait.first, wait.last
-                yield Flaw(findings.LOST_RECORD, log.key, offset, value, waited)
-        if wait:
-            yield from (self._unplaced(value, wait) for value in log.unplaced)
+
+    def _overtaken(self) -> Iterator[Flaw]:
+        """The sends without an offset that are lost because the final polls got a later one."""
+        log, place = self._log, 0
+        newest: tuple[Operation, Operation] | None = None
+        for poll, start, records in log.final_polls if log.unplaced else ():
+            for offset, value in records if start is not None and start <= place else ():
+                place, sender = max(place, offset + 1), log.senders.get(value)
+                if sender and (not newest or sender.start > newest[0].start):
+                    newest = sender, poll
+        for value in log.unplaced:
+            sender = log.senders[value]
+            if newest and sender.end is not None and sender.end < newest[0].start:
+                yield Flaw(findings.LOST_RECORD, log.key, None, value, (sender, newest[1]))
+
+    def _awaited(self) -> Iterator[Flaw]:
+        """The other records for which the final polls have waited in vain."""
+        if not self._waits:
+            return
+        log, wait = self._log, min(self._waits, key=lambda wait: wait.offset)
+        known = log.kept.union(log.invalid, self.lost)
+        for value, offset in log.places.items():
+            if offset >= wait.offset and value not in known:
+                proof = log.witness(offset, value), wait.first, wait.last
+                yield Flaw(findings.LOST_RECORD, log.key, offset, value, proof)
+        yield from (self._unplaced(value, wait) for value in log.unplaced if value not in known)
+
+    @cached_property
+    def _open_since(self) -> float:
+        """The start of the first transaction that may still be open. Infinite without one."""
+        unanswered = (call for call in self._log.uncommitted.values() if call.end is None)
+        return min((call.start for call in unanswered if call.call.f == logs.TRANSACT), default=inf)
+
+    def _may_be_blocked(self, flaw: Flaw) -> bool:
+        """No transaction holds back a record that was stored before it began, or was delivered."""
+        sender = self._log.senders[flaw.value]
+        stored_ns = self._facts.proven.get(sender.index, sender).end or flaw.proof[-1].start
+        return flaw.value not in self._log.readers and self._open_since <= stored_ns
 
     def _unplaced(self, value: Value, wait: Wait) -> Flaw:
         sender, key = self._log.senders[value], self._log.key
@@ -133,17 +180,13 @@ class Polls:
         claimed = [*(it.offset for it in self.lost.values()), *map(_OFFSET, log.rivals)]
         gone = {at for at in claimed if at in log.values and log.values[at] in self.lost}
         present = [*filterfalse(gone.__contains__, order)] if gone else order
-
-        def first_from(offset: int) -> Iterator[tuple[int, Value]]:
-            place = bisect_left(present, offset)
-            return ((at, log.values[at]) for at in present[place : place + 1])
-
         for low, high, poll in self._gaps:
             if high - low == 1 and order[low] in gone:
                 continue
-            for offset, value in first_from(order[low]):
+            place = bisect_left(present, order[low])
+            for offset in present[place : place + 1]:
                 if offset <= order[high - 1]:
-                    proof = log.witness(offset, value), poll
+                    proof = log.witness(offset, value := log.values[offset]), poll
                     yield Flaw(findings.SKIPPED_RECORD, log.key, offset, value, proof)
         waits = [(it, it.first.start, SETTLED_NS) for it in self._waits]
         if calm_since:
@@ -151,11 +194,21 @@ class Polls:
                 long = _waits(some, STUCK_NS, last_only=False)
                 waits += [(it, calm_since(it.last.start), STUCK_NS) for it in long]
         for wait, since, least_ns in waits:
-            for offset, value in first_from(wait.offset):
-                other = log.readers.get(value)
-                if other and other.end and max(other.end, since) + least_ns <= wait.last.start:
-                    stuck = other, wait.first, wait.last
-                    yield Flaw(findings.STUCK_CONSUMER, log.key, offset, value, stuck)
+            yield from self._stuck(present, wait, since, least_ns)
+
+    def left_waiting(self) -> Iterator[Flaw]:
+        """The consumers whose polls end with a long wait for a record that another one got."""
+        for polls in _by_consumer(self._log.polls):
+            for wait in _waits(polls, SETTLED_NS, last_only=True):
+                yield from self._stuck(self._log.order, wait, 0, SETTLED_NS)
+
+    def _stuck(self, offsets: list[int], wait: Wait, since: int, least_ns: int) -> Iterator[Flaw]:
+        log, place = self._log, bisect_left(offsets, wait.offset)
+        for offset in offsets[place : place + 1]:
+            other = log.readers.get(value := log.values[offset])
+            if other and other.end and max(other.end, since) + least_ns <= wait.last.start:
+                proof = other, wait.first, wait.last
+                yield Flaw(findings.STUCK_CONSUMER, log.key, offset, value, proof)
 
 
 def _holes(log: Log) -> list[tuple[int, int]]:

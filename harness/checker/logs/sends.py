@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from heapq import heappop, heappush
 
 from harness.checker.levels.cycles import short_cycle
 from harness.checker.logs.facts import Facts, Flaw, Log
@@ -27,23 +28,32 @@ def wrong_records(log: Log) -> Iterator[Flaw]:
 
 
 def reordered_sends(log: Log) -> Iterator[Flaw]:
-    """The records that lie before an earlier record of the same process.
+    """The records that lie before one of their own process, or one acknowledged earlier.
 
     A send without an answer may take effect late, so only its own transaction must follow it.
     """
     acknowledged: dict[int, tuple[int, Operation]] = {}
     previous: tuple[int, Operation] | None = None
+    highest: tuple[int, Operation] | None = None
+    pending: list[tuple[int, int, int, Operation]] = []  # a heap by the ends of the sends
     for value, it in log.senders.items():
         if (offset := log.answers.get(value)) is None:
             offset = log.places.get(value)
         if offset is None or value in log.uncommitted:
             continue
         before = previous if previous and previous[1] is it else acknowledged.get(it.process)
+        while pending and pending[0][0] < it.start:
+            _, _, place, sender = heappop(pending)
+            if not highest or place > highest[0]:
+                highest = place, sender
+        if highest and offset < highest[0]:
+            before, highest = highest, None  # One step back is one finding.
         if before and offset < before[0]:
             yield Flaw(findings.REORDERED_SENDS, log.key, offset, value, (before[1], it), before[0])
         previous = offset, it
         if it.end is not None:
             acknowledged[it.process] = previous
+            heappush(pending, (it.end, it.index, offset, it))
 
 
 def circular_reads(facts: Facts) -> Iterator[Flaw]:
