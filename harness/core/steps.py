@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from harness.core.operations import Call
+from harness.core.operations import Call, Operation, Outcome
 from harness.core.transactions import READ, SELECT, TXN, Step
 from harness.core.values import Value
 
@@ -39,6 +39,12 @@ def only_reads(call: Call) -> bool:
         if step[0] not in READING:
             return False
     return True
+
+
+def has_answers_in_calls(operations: Iterable[Operation]) -> bool:
+    """Whether commits without a result have the answers of their reads in their calls."""
+    calls = (op.call for op in operations if op.outcome is Outcome.OK and op.result is None)
+    return any(f in READING and got is not None for call in calls for f, _, got in steps_of(call))
 
 
 def read_of(keys: Iterable[Value]) -> Call:

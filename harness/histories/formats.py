@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from codecs import BOM_UTF8
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from io import BytesIO
@@ -19,6 +19,7 @@ from harness.core.native import COMPILED
 from harness.core.operations import History
 from harness.histories.assemble import EventError
 from harness.histories.compiled_reader import Syntax, read_own, read_plain
+from harness.histories.guesses import kafka
 from harness.histories.guesses.order import interpret
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
@@ -77,6 +78,10 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
     if path.is_dir():
         found = find_history(path)
         recorded = read_history(found, format)
+        if found.suffix == ".edn" and any(a.id == kafka.UNRECORDED for a in recorded.assumptions):
+            # Without a readable history.txt, the warning about these polls remains.
+            with within_memory(path), suppress(UsageError, FormatError):
+                recorded = _with_printed_answers(found)
         if found.parent == path:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
@@ -90,6 +95,22 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
         file.seek(0)
         with within_memory(path):
             return read_in_python(read_whole(file, _COPIES), path, format)
+
+
+def _with_printed_answers(path: Path) -> Recorded:
+    """Reads a ``history.edn`` with the answers of polls that only its ``history.txt`` has."""
+    text, printed_text = (
+        Text(_decoded(as_utf8(read_bytes(file)), str(file)), str(file))
+        for file in (path, path.with_suffix(".txt"))
+    )
+
+    def read_both(reading: Reading) -> None:
+        read_jepsen_log(printed := Reading("jepsen-log", printed_text))
+        read_edn(reading)
+        kafka.add_answers(reading.events, printed.events)
+
+    _read(reading := Reading("edn", text), read_both)
+    return Recorded("edn", Header(), reading.history).assuming(*reading.assumptions)
 
 
 def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
@@ -112,9 +133,9 @@ def _read_compiled(file: BinaryIO, path: Path, format: str) -> Recorded | None:
     )
     if plain is None or _SYNTAX.get(plain.recorded.format.partition(":")[0]) != syntax:
         return None
-    # The text matters for the doubts only if lines may have been recorded twice.
+    # The text matters for the doubts only if lines may be recorded twice, or lists as sets.
     source: bytes | Path = b""
-    if plain.repeats:
+    if plain.repeats or (syntax != "json" and "append" in plain.recorded.history.called()):
         large = not isinstance(file, BytesIO) and file.tell() > _KEPT_BYTES
         file.seek(0)
         source = path.resolve() if large else file.read()

@@ -14,12 +14,12 @@ import msgspec
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
 from harness.core.errors import FormatError
 from harness.core.gc_control import gc_disabled
-from harness.core.operations import FIRST_FINAL, MISMATCH, History
+from harness.core.operations import MISMATCH, History
 from harness.core.stored_formats import STORED
 from harness.core.transactions import TXN
 from harness.histories.assemble import EventError, assemble, pair
 from harness.histories.field_names import version_fields
-from harness.histories.guesses.clients import process_numbers
+from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers
 from harness.histories.guesses.outcomes import is_refusal
 from harness.histories.guesses.times import usable_times
 from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
@@ -173,10 +173,6 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
         EventError: an event contradicts the others.
     """
     lines, places = _of_clients(lines)
-    # Only histories of the harness have an origin. In them, processes from FIRST_FINAL on are
-    # those of the final reads, and keep their numbers.
-    below = inf if header.origin_monotonic_ns else FIRST_FINAL
-    processes, numbered = process_numbers(map(attrgetter("process"), lines), below)
     timed, ordered = usable_times(lines)
     for place, line in zip(places, lines, strict=True):
         if line.index is None:
@@ -192,5 +188,9 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
             end.type, end.error = "fail", MISMATCH
         elif end.type != "ok" and call.f == TXN:
             end.value = None
+    if header.origin_monotonic_ns:  # Only the harness writes it.
+        processes, numbered = process_numbers(map(attrgetter("process"), lines), inf)
+    else:
+        processes, numbered = numbers_with_final_reads([call for call, _ in pairs])
     history = History(assemble(pairs, processes), timed=timed)
     return Recorded("jsonl", header, history).assuming(*numbered, *ordered)

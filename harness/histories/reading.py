@@ -23,6 +23,7 @@ class Doubt(NamedTuple):
         otherwise: the history if the assumption is wrong. None if it is unknown.
         unlikely: whether the other reading counts only if it passes.
         model: the model for the other reading, if it needs another one.
+        settled_by: the models with which a user rules out the other reading.
     """
 
     assumption: str
@@ -30,6 +31,7 @@ class Doubt(NamedTuple):
     otherwise: History | None
     unlikely: bool = False
     model: str | None = None
+    settled_by: tuple[str, ...] = ()
 
 
 class Doubted(NamedTuple):

@@ -59,7 +59,7 @@ WROTE = ("write", 3)
         ([("cas", (3, 1)), WROTE, WROTE, ("read", None, 3)], 0, "assumed that k held 3 at first"),
         ([("read", None, 1), ("add", 1), ("read", None, 2)], 0, "assumed that k held 1 at first"),
         # The refused cas cannot have written 4, because 2 was never there.
-        ([("cas", (2, 4), None, FAIL, None), ("read", None, 4)], 0, "assumed that k held 4 at"),
+        ([("cas", (2, 4), None, FAIL, None), ("read", None, 4), WROTE], 0, "k held 4 at"),
         ([("txn", (("r", 1, 0),)), ("txn", (("w", 1, 0),))], 0, "assumed that it held 1 = 0 at"),
         # A counter that only grows begins at 0 or more.
         ([("add", 1), ("add", 1), ("read", None, 1)], 1, "lost data"),

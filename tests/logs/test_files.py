@@ -14,6 +14,9 @@ from tests.cli.commands import harness, last_json
 SENT = [f"0 ok send [[:send 7 {it}0]] | [[:send 7 [{it} {it}0]]]" for it in (1, 3, 5)]
 ASSIGN, SUBSCRIBE = "1 ok assign [7] | [7]", "1 ok subscribe [7] | [7]"
 REWIND = "1 ok assign [7] :seek-to-beginning? true | [7]"
+UNRECORDED = "1 ok poll [[:poll]] | [[:poll]]"
+OPEN = "4 info txn [[:send 7 60]] | [[:send 7 60]]"
+LATER = "0 ok send [[:send 7 90]] | [[:send 7 [9 90]]]"
 REBALANCED = " :rebalance-log [{:keys [7]}]"
 
 
@@ -60,6 +63,25 @@ def write(folder: Path, calls: list[str]) -> str:
         (["3 info poll [[:poll]] | [[:poll]]", poll(3, 5)], 4, None),
         ([ALL, REWIND, poll(3, 5)], 1, findings.LOST_RECORD),
         ([REWIND, poll(1, 3), *[poll()] * 3], 4, None),
+        ([ASSIGN, poll(1), UNRECORDED, poll(5), ALL], 0, None),
+        ([poll(1), REWIND, *[UNRECORDED] * 7], 4, None),
+        ([OPEN, LATER, REWIND, poll(1, 3, 5), *[poll()] * 7], 4, None),
+        ([LATER, OPEN, REWIND, poll(1, 3, 5), *[poll()] * 7], 1, findings.LOST_RECORD),
+        (
+            [OPEN.replace("7", "8"), LATER, REWIND, poll(1, 3, 5), *[poll()] * 7],
+            1,
+            findings.LOST_RECORD,
+        ),
+        (
+            [OPEN.replace("txn", "send"), LATER, REWIND, poll(1, 3, 5), *[poll()] * 7],
+            1,
+            findings.LOST_RECORD,
+        ),
+        (
+            [OPEN, LATER, poll(1, 3, 5, 9), REWIND, poll(1, 3, 5), *[poll()] * 7],
+            1,
+            findings.LOST_RECORD,
+        ),
         ([REWIND, poll(1, 3), *[poll()] * 7], 1, findings.LOST_RECORD),
         (
             [ALL, "1 ok txn [[:send 8 1] [:poll]] | [[:send 8 [0 1]] [:poll {8 [[0 1]]}]]"],
@@ -121,3 +143,26 @@ def test_the_report_draws_the_log_and_escapes_its_values(tmp_path: Path) -> None
 def test_the_histories_of_the_benchmark(lossy: bool, tmp_path: Path) -> None:
     write_history(tmp_path / "history.jsonl", 2000, lossy=lossy)
     assert harness("check", "history.jsonl", cwd=tmp_path).returncode == int(lossy)
+
+
+@pytest.mark.parametrize(
+    ("last", "code"), [("[0 1] [1 2]", 0), ("[1 2]", 1), ("[0 1]", 4), ("[0 1", 4)]
+)
+def test_the_folder_of_a_maelstrom_run(last: str, code: int, tmp_path: Path) -> None:
+    load = [
+        '0 ok send [[:send "7" 1]] | [[:send "7" [0 1]]]',
+        '0 ok send [[:send "7" 2]] | [[:send "7" [1 2]]]',
+        '2 ok poll [[:poll]] | [[:poll {"7" [[0 1]]}]]',
+        "2 info crash nil | nil",
+    ]
+    write(tmp_path, [*load, REWIND, UNRECORDED])
+    assert harness("check", ".", cwd=tmp_path).returncode == 4
+    ending = ['1 ok assign ["7"] | ["7"]', f'1 ok poll [[:poll]] | [[:poll {{"7" [{last}]}}]]']
+    lines = [
+        f"{process}\t:{kind}\t:{f}\t{value}\n"
+        for process, outcome, f, values in (call.split(" ", 3) for call in load + ending)
+        for kind, value in zip(("invoke", outcome), values.split(" | "), strict=True)
+    ]
+    (tmp_path / "history.txt").write_text("".join(lines))
+    assert harness("check", ".", cwd=tmp_path).returncode == code
+    assert code or harness("check", "history.txt", cwd=tmp_path).returncode == 0

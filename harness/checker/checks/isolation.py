@@ -10,6 +10,7 @@ from harness.checker.anomalies.results import counted
 from harness.checker.checks.linearizability import explaining
 from harness.checker.search.limits import LimitReached
 from harness.checker.transactions.isolation import Isolation
+from harness.checker.transactions.steps import with_empty_reads
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import (
     ISOLATION_LEVELS,
@@ -77,6 +78,7 @@ def check_isolation(
         raise UsageError(f"{promise} needs the times of the calls. Try {SERIALIZABLE}.")
     if not history.outcomes()[0]:
         return Isolation(promise, Verdict.UNKNOWN, "nothing to check: no transaction committed")
+    history = replace(history, operations=with_empty_reads(history.operations))
     try:
         analysis = analyse(history, promise, limits, model, repeats=repeats)
     except LimitReached as reached:

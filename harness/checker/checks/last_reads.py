@@ -6,11 +6,14 @@ old data. So a write that all of them lack is lost only if a slow replica is no 
 The write is lost if they have a later append, or if two clients read at all nodes after all
 changes. If the end of a load on a slow replica can explain them, the verdict is INCONCLUSIVE. A
 single stale read passes, unless the test reads all keys at its end.
+
+A transaction without an answer has committed if a read shows one of its writes. If the last reads
+lack another one, the verdict is INCONCLUSIVE.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
@@ -23,9 +26,9 @@ from harness.checker.checks.isolation import check_isolation
 from harness.checker.transactions.analysis import Violation
 from harness.checker.transactions.explain import Proof
 from harness.checker.transactions.minimize import Part
-from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of
+from harness.checker.transactions.steps import WRITES, checked, list_of, steps_of, with_steps
 from harness.core import findings
-from harness.core.columns import Columns, between, keys_changed_by, latest, of_form, samples
+from harness.core.columns import SHORT, Columns, between, keys_changed_by, latest, of_form, samples
 from harness.core.gc_control import gc_disabled
 from harness.core.isolation import STRICT_SERIALIZABLE, level_words
 from harness.core.operations import History, Operation, Outcome
@@ -56,14 +59,15 @@ class RecordedIsolationCheck:
             result.verdict is Verdict.INVALID
             or result.strength is None
             or result.strength.levels.get(STRICT_SERIALIZABLE) in (None, Verdict.VALID)
-            or any(it.final for it in samples(history.operations))
         ):
             return result
         with gc_disabled():
             lists = model == LIST_APPEND
             reordered = lists and any(name.startswith("G0") for name in result.figures)
-            keys = _suspects(history.operations, lists=lists, reordered=reordered)
-            gaps = [*_Ending(history, lists=lists).gaps(keys)] if keys else []
+            gaps = []
+            if not any(op.final for op in samples(history.operations)):
+                gaps = _gaps(history, lists=lists, reordered=reordered)
+            gaps = gaps or _half_visible(history, lists=lists)
         if lost := [it for it in gaps if it.proven]:
             shown = lost[0].anomaly(lists=lists)
             count = counted(len(lost), str(findings.finding(shown.kind)))
@@ -151,6 +155,36 @@ class _Key:
                     yield (writer, step), overtaken
         elif others and all(it.end is not None and it.end < others[-1][0].start for it in seen):
             yield others[-1], False
+
+
+def _gaps(history: History, *, lists: bool, reordered: bool = False) -> list[_Gap]:
+    keys = _suspects(history.operations, lists=lists, reordered=reordered)
+    return [*_Ending(history, lists=lists).gaps(keys)] if keys else []
+
+
+def _half_visible(history: History, *, lists: bool) -> list[_Gap]:
+    """The gaps in unanswered transactions that were seen. Only the newest reads count."""
+    if not history.outcomes()[2]:
+        return []
+    older = of_form(history.operations[:-SHORT], lambda op: lists and op.outcome is Outcome.INFO)
+    operations = [*checked((*older, *history.operations[-SHORT:]))]
+    writes = Counter(step[1:] for op in operations for step in steps_of(op) if step[0] in WRITES)
+    seen: dict[tuple[Value, Value], int] = {}
+    for reader in reversed(successful(operations)):
+        for f, key, answer in steps_of(reader):
+            if f == READ and answer is not None:
+                values = list_of(answer) if lists else [answer]
+                seen.update(((key, value), reader.end or 0) for value in values)
+    proven = set()
+    for place, writer in enumerate(operations):
+        if writer.outcome is Outcome.INFO:
+            steps = [step for step in steps_of(writer) if step[0] in WRITES]
+            ends = [seen.get(step[1:], 0) for step in steps if writes[step[1:]] == 1]
+            if end := min((end for end in ends if end > writer.start), default=0):
+                operations[place] = with_steps(replace(writer, outcome=Outcome.OK, end=end), steps)
+                proven.add(writer.index)
+    gaps = _gaps(replace(history, operations=operations), lists=lists) if proven else []
+    return [gap._replace(proven=False) for gap in gaps if gap.write[0].index in proven]
 
 
 def _suspects(operations: Sequence[Operation], *, lists: bool, reordered: bool) -> Sequence[_Key]:

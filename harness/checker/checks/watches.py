@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
 
 from harness.checker.anomalies.results import counted, result_of
 from harness.checker.checks.key_check import KeyCheck, Keys
@@ -60,8 +59,8 @@ class _Check(KeyCheck):
     def _judge(
         self, keys: Sequence[Sequence[Operation]], history: History, budget: Budget
     ) -> CheckResult:
-        known, patience = [*map(KeyHistory, keys)], Patience(self._faults, chain(*keys))
-        logs = [EventLog(it) for it in known if it.watches]
+        known, patience = [*map(KeyHistory, keys)], Patience(self._faults, keys)
+        logs = [EventLog(it, history.versions) for it in known if it.watches]
         listeners = [Listeners(it, patience.continued) for it in known if it.listens]
         parts: list[EventLog | Listeners] = [*logs, *listeners]
 
@@ -86,6 +85,8 @@ class _Check(KeyCheck):
             enough, doubt = any(it.notified for it in listeners), "no watcher received a change"
         unknown = None if enough else doubt + _usual_error(history)
         result = result_of(self.name, found(), scope, unknown, figures)
+        if result.verdict is Verdict.VALID and patience.doubt:
+            return result_of(self.name, (), scope, patience.doubt, figures)
         waited_ns = patience.longest_ns
         if result.verdict is Verdict.INVALID or waited_ns < NOTABLE_NS:
             return result

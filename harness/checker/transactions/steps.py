@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, cast
 
+from harness.core.columns import FOREVER, samples
 from harness.core.errors import UsageError
 from harness.core.operations import Call, Operation, Outcome
-from harness.core.steps import as_steps
+from harness.core.steps import as_steps, changed_keys, has_answers_in_calls
 from harness.core.transactions import (
     APPEND,
     CLOSED_PREDICATE,
@@ -100,6 +101,29 @@ def require_lists(operations: Iterable[Operation]) -> None:
             texts.add(value)
     if joined := sorted(map(show, texts - elements)):
         raise UsageError(f"the reads return texts like {joined[-1]:.40}. Record them as lists")
+
+
+def with_empty_reads(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Gives commits without a result their calls as results, if nil there means an empty key.
+
+    It does if other calls have answers, or if no write to the key had begun.
+    """
+
+    def lacks_result(op: Operation) -> bool:
+        is_bare = op.outcome is Outcome.OK and op.result is None
+        return is_bare and any(f == READ and got is None for f, _, got in as_steps(op.call.value))
+
+    if not any(map(lacks_result, samples(operations))):
+        return operations
+    began: dict[Value, int] = {}
+    if not has_answers_in_calls(operations):
+        began = {key: op.start for op in reversed(operations) for key in changed_keys(op.call)}
+
+    def found_nothing(op: Operation) -> bool:
+        keys = (key for f, key, _ in as_steps(op.call.value) if f == READ)
+        return lacks_result(op) and all(began.get(key, FOREVER) > (op.end or 0) for key in keys)
+
+    return [replace(op, result=op.call.value) if found_nothing(op) else op for op in operations]
 
 
 def checked(operations: Iterable[Operation]) -> Iterator[Operation]:

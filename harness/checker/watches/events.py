@@ -8,7 +8,7 @@ needs only their times, so it also finds a change that every watcher has missed.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import count, pairwise
 from operator import attrgetter
 from typing import Any, cast
@@ -20,7 +20,7 @@ from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
 from harness.core.columns import FOREVER
 from harness.core.findings import Finding
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import Operation, Outcome, Versions
 from harness.core.sequences import Cell, Row
 from harness.core.values import Value, show
 from harness.core.verdict import Anomaly
@@ -36,8 +36,8 @@ class EventLog:
         delivered: the number of acknowledged writes that have an event.
     """
 
-    def __init__(self, key: KeyHistory) -> None:
-        self._key = key
+    def __init__(self, key: KeyHistory, versions: Mapping[int, Versions]) -> None:
+        self._key, self._versions = key, versions
         self.received = self.compacted = self.delivered = 0
         self._answers: list[Operation] = []
         """The calls that received events."""
@@ -117,7 +117,7 @@ class EventLog:
     def anomalies(self, patience: Patience) -> Iterator[Anomaly]:
         """The violations. Each step relies on the earlier ones, so the first that fails ends it."""
         steps = self._wrong_answers, self._wrong_writes, self._wrong_deletes, self._missed_by_all
-        for step in steps:
+        for step in (*steps, self._missed_revisions):
             if first := next(found := step(), None):
                 yield first
                 yield from found
@@ -239,6 +239,48 @@ class EventLog:
         began = (it for it in self._key.deletes if it.start == self._opens[later + 1])
         proof = [missed, self._writes[later] or next(began), *calls]
         return pictured(findings.MISSED, sentence, proof, "change", [made, Row("watchers", cells)])
+
+    def _missed_revisions(self) -> Iterator[Anomaly]:
+        """A change with a known revision also binds a watch that began in a gap."""
+        unseen = sorted((changes := self._changes_by_revision()).keys() - self._revisions)
+        for call in self._answers if unseen else ():
+            place = bisect_right(unseen, cast(int, call.call.value))
+            last = cast("Sequence[WatchEvent]", call.result)[-1]
+            if place < len(unseen) and (revision := unseen[place]) < last[0]:
+                sentence = (
+                    f"{_watched(call)} and received {_words(last)}, but not "
+                    f"{changes[revision].words()}, which was acknowledged with revision {revision}."
+                )
+                yield self._anomaly(findings.MISSED, sentence, [changes[revision], call], revision)
+
+    def _changes_by_revision(self) -> dict[int, Operation]:
+        """The changes that must have an event at the position in their answer.
+
+        Positions may also count something else, such as the entries of a log. So they count only
+        if they agree with the events. A delete has an event only if it directly follows a write.
+        """
+        key = self._key
+        agree = {
+            position == revision
+            for revision, write in zip(self._revisions, self._writes, strict=True)
+            if write and (position := self._position(write))
+        }
+        if agree != {True}:
+            return {}
+        changes = {at: write for write in key.acknowledged_writes if (at := self._position(write))}
+        deleted = {self._position(delete): delete for delete in reversed(key.deletes)}
+        unplaced_ns = deleted.pop(0).start if 0 in deleted else FOREVER
+        return changes | {
+            at: deleted[at]
+            for before, at in pairwise(sorted(changes | deleted))
+            if before in changes and at not in changes and end_of(deleted[at]) < unplaced_ns
+        }
+
+    def _position(self, call: Operation) -> int:
+        """The revision in the answer to a change. 0 if there is none."""
+        known = self._versions.get(call.index)
+        position = known.found if known else call.position
+        return position if isinstance(position, int) else 0
 
     def _stuck(self, patience: Patience) -> Iterator[Anomaly]:
         waits: dict[tuple[int, Value], list[Operation]] = {}

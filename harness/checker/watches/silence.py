@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 from operator import attrgetter
 
 from harness.checker.watches.findings import caller
@@ -28,16 +29,26 @@ _DISCONNECTING = (Effect.DOWN, Effect.RESTARTED, Effect.PAUSED, Effect.ANSWERS_L
 
 def is_notable(calls: Sequence[Operation]) -> bool:
     """Whether calls without news cover enough time to be judged."""
-    return bool(calls) and calls[-1].start - calls[0].start >= NOTABLE_NS
+    return bool(calls) and end_of(calls[-1]) - calls[0].start >= NOTABLE_NS
 
 
 @dataclass
 class Patience:
-    """Judges the waits of a run. Without a record of its ``faults``, any wait may have a reason."""
+    """Judges the waits of a run. Without a record of its ``faults``, any wait may have a reason.
+
+    ``doubt`` then describes a long wait with which the calls of a watcher end.
+    """
 
     faults: Sequence[FaultRecord] | None
-    operations: Iterable[Operation]
+    keys: Sequence[Sequence[Operation]]
     longest_ns: int = 0
+    doubt: str | None = None
+
+    @cached_property
+    def _last_calls(self) -> dict[tuple[int, Value], Operation]:
+        """The last watch or listen of each process and key."""
+        calls = (op for op in chain(*self.keys) if op.call.f in (WATCH.name, LISTEN.name))
+        return {(op.process, op.call.key): op for op in calls}
 
     @cached_property
     def continued(self) -> set[int]:
@@ -47,7 +58,7 @@ class Patience:
         """
         last: dict[int, tuple[Value, Value]] = {}
         found, names, ok = set(), (WATCH.name, LISTEN.name), Outcome.OK
-        for it in sorted(self.operations, key=attrgetter("index")):
+        for it in sorted(chain(*self.keys), key=attrgetter("index")):
             if it.outcome is not ok:
                 last.pop(it.process, None)
             elif it.call.f in names:
@@ -68,6 +79,7 @@ class Patience:
             ahead: calls of other watchers that received something newer meanwhile.
         """
         if self.faults is None:
+            self.doubt = self.doubt or self._left_waiting(calls, what, known)
             return None
         node = calls[-1].node or OR_PEER
         beside = [it for it in ahead if it.node == node and not node.endswith(OR_PEER)]
@@ -92,6 +104,16 @@ class Patience:
         if not beside:
             return f"{sentence}.", [known, last]
         return f"{sentence}, although {caller(beside[0])} did.", [known, beside[0], last]
+
+    def _left_waiting(self, calls: Sequence[Operation], what: str, known: Operation) -> str | None:
+        last = calls[-1]
+        waited_ns = end_of(last) - max(calls[0].start, end_of(known))
+        if waited_ns < SETTLED_NS or self._last_calls[last.process, last.call.key] is not last:
+            return None
+        return (
+            f"{caller(last)} watched {show(last.call.key)} for {show_ms(waited_ns)}, but never "
+            f"received {what}. It is stuck, unless a fault lasted until then"
+        )
 
     def _pauses(self, node: str, witnesses: Sequence[Operation]) -> Iterator[tuple[int, int]]:
         """The periods that do not count. The ``witnesses`` show that the node has caught up."""

@@ -10,8 +10,9 @@ reading:
 - In JSON or CSV, an ``ok`` with a result like ``ERR timeout``: The read failed.
 - An outcome that follows only from a phrase within a longer error, such as ``raft log entry not
   found``: The outcome is unknown. A code like ``NoSuchKey`` or ``Error 404`` is definite.
-- A set (``#{1 2}``) as the list that a transaction read: The order is unknown, so the read is left
-  out.
+- A set (``#{1 2}``) as the list that was read: Its order is unknown.
+- Tokens of a lock that look random, or that belong to one client each: They are no fencing tokens.
+- Unwritten values at the start of a log or a watched key: They are older than the history.
 - A field that is not judged: It is the missing key, value or result.
 - Increments with the values 1, 2, 3, …: These are their results.
 - Locks with several values and no key: The values name the locks.

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from harness.core.operations import FIRST_FINAL
+from harness.core import logs
+from harness.core.operations import FIRST_FINAL, READS, Call
+from harness.core.steps import only_reads
+from harness.core.transactions import TXN
+from harness.core.watches import LISTEN, WATCH
+from harness.histories.assemble import Event
 from harness.histories.entry import Entry
 from harness.histories.reading import Assumption, Reading
 
 CALLS_AGAIN = "calls-again"
+_LAST_CALLS = READS | {"dequeue", logs.POLL, logs.CONSUME, logs.COMMITTED, WATCH.name, LISTEN.name}
 
 
 def without_nemesis(reading: Reading) -> Iterator[Assumption]:
@@ -60,9 +66,40 @@ def calls_again(
 
 
 def numbered_processes(reading: Reading) -> list[Assumption]:
-    """Gives each process that calls a number."""
-    reading.processes, assumed = process_numbers(call.process for call, _ in reading.pairs)
+    """Gives each process that calls a number. A script may mark final reads as the harness does."""
+    calls = [call for call, _ in reading.pairs]
+    if reading.hand_made and any(call.process == FIRST_FINAL for call in calls):
+        reading.processes, assumed = numbers_with_final_reads(calls)
+    else:
+        reading.processes, assumed = process_numbers(call.process for call in calls)
     return assumed
+
+
+def numbers_with_final_reads(
+    calls: Sequence[Event],
+) -> tuple[dict[int | str, int], list[Assumption]]:
+    """Keeps the large numbers if these processes only read, and only after the last change began.
+
+    Otherwise they are ordinary clients, which may be named by the ids of their threads.
+    """
+    processes = [call.process for call in calls]
+    if large := {name for name in processes if isinstance(name, int) and name >= FIRST_FINAL}:
+        ordered = sorted(calls, key=lambda call: call.time or 0)
+        first = next(place for place, call in enumerate(ordered) if call.process in large)
+        if first and all(map(_can_be_final, ordered[first:])):
+            return _keeping(large, processes)
+    return process_numbers(processes)
+
+
+def _keeping(
+    large: set[int], processes: list[int | str]
+) -> tuple[dict[int | str, int], list[Assumption]]:
+    numbers, assumed = process_numbers(name for name in processes if name not in large)
+    return numbers | {name: name for name in large}, [*assumed, Assumption("final-reads")]
+
+
+def _can_be_final(call: Event) -> bool:
+    return only_reads(Call(TXN, None, call.value)) if call.f == TXN else call.f in _LAST_CALLS
 
 
 def process_numbers(

@@ -19,7 +19,8 @@ from harness.core.errors import FormatError
 from harness.core.operations import READS, History, Operation, Outcome
 from harness.core.steps import as_steps, steps_of
 from harness.core.transactions import APPEND, READ
-from harness.core.values import show
+from harness.core.values import Value, show
+from harness.histories.guesses.fences import may_name_owners, without_tokens
 from harness.histories.guesses.function_names import known_functions, usual_name
 from harness.histories.guesses.other_fields import with_key
 from harness.histories.guesses.outcomes import unanswered
@@ -34,6 +35,12 @@ _EXPIRY = r"ttl\w*|expires?(?:[-_]?(?:at|in|after))?|expiry|expiration|exptime|e
 """Matches the name of a field that says when a value expires."""
 _EXPIRES = re.compile(rf'(?:"(?:{_EXPIRY})"\s*:|:(?:{_EXPIRY})\s)\s*"?[0.]*[1-9]', re.IGNORECASE)
 """Matches such a field with a positive number or a date, in JSON or EDN."""
+_FENCE = re.compile(r"\bfenc(e|ing)", re.IGNORECASE)
+_FENCED = ("fenced-lock", "lease")
+_SORTED = (
+    "the sets that reads returned are sorted lists",
+    "A set has no order. Record each read as a vector, in the order of the list.",
+)
 
 
 def usual_meanings(reading: Reading) -> Iterator[Assumption]:
@@ -41,6 +48,8 @@ def usual_meanings(reading: Reading) -> Iterator[Assumption]:
     for id, other_reading, formats in (
         ("fail-is-definite", _failed_maybe, (*_WITH_FIELDS, "jepsen-log")),
         ("sets-are-ordered", _unordered_reads, ("edn", "jepsen-log")),
+        ("sets-are-lists", _unordered_lists, ("edn", "porcupine-kv", "jepsen-log")),
+        ("tokens-grow", _owner_tokens, (*_WITH_FIELDS, "jepsen-log")),
         ("no-expiry", partial(_expiry, table=reading.format == "csv"), _WITH_FIELDS),
         ("no-queue", _queue, _WITH_FIELDS),
         ("one-lock", _named_locks, _WITH_FIELDS),
@@ -68,7 +77,7 @@ def _unordered_reads(file: Doubted) -> Iterator[Doubt]:
     operations = file.history.operations
     if not any(f == APPEND for it in samples(operations) for f, _, _ in steps_of(it.call)):
         return
-    sets = {it for it in sets_in(file.text) if isinstance(it, tuple) and len(it) > 1}
+    sets = {members for members in _sets(file) if len(members) > 1}
 
     def without_sets(it: Operation) -> Operation:
         steps = as_steps(it.result)
@@ -76,8 +85,45 @@ def _unordered_reads(file: Doubted) -> Iterator[Doubt]:
         return it if kept == steps else replace(it, call=replace(it.call, value=kept), result=kept)
 
     if sets and (others := [*map(without_sets, operations)]) != [*operations]:
-        advice = "A set has no order. Record each read as a vector, in the order of the list."
-        yield Doubt("the sets that reads returned are sorted lists", advice, file.having(others))
+        yield Doubt(*_SORTED, file.having(others))
+
+
+def _unordered_lists(file: Doubted) -> Iterator[Doubt]:
+    """The same without transactions. If all reads are sets, they must still have all elements."""
+    operations, called = file.history.operations, file.history.called().keys()
+    if APPEND not in called or not (sets := _sets(file)):
+        return
+    if called <= {APPEND, *READS} and all(op.result in sets for op in operations if op.result):
+        adds = [
+            replace(op, call=replace(op.call, f="add")) if op.call.f == APPEND else op
+            for op in operations
+        ]
+        yield Doubt(*_SORTED, file.having(adds), model="set")
+    else:
+        several = [members for members in sets if len(members) > 1]
+        yield Doubt(*_SORTED, file.having(having(operations, "result", several, not_=True)))
+
+
+def _sets(file: Doubted) -> set[tuple[Value, ...]]:
+    return {form for form in sets_in(file.text) if isinstance(form, tuple)}
+
+
+def _owner_tokens(file: Doubted) -> Iterator[Doubt]:
+    """A token may only identify the holder, as with Redis, unless the file calls it a fence."""
+    if "acquire" not in map(usual_name, file.history.called()) or _FENCE.search(file.text.content):
+        return
+    if may_name_owners(operations := _renamed(file.history).operations):
+        advice = (
+            "If they must, pass --model fenced-lock. If they only name the holder, remove them."
+        )
+        mutex = file.having(without_tokens(operations))
+        yield Doubt("the tokens must grow", advice, mutex, model="mutex", settled_by=_FENCED)
+
+
+def _renamed(history: History) -> History:
+    reading = Reading("", history=history)
+    reading.assumptions += known_functions(reading)
+    return reading.history
 
 
 def _errors_as_results(file: Doubted) -> Iterator[Doubt]:
@@ -170,14 +216,17 @@ def _expiry(file: Doubted, *, table: bool) -> Iterator[Doubt]:
     """Keys or locks with a time to live may have expired."""
     if not may_expire(column_names(file.text) if table else (), file.text.content):
         return
-    renamed = Reading("", history=file.history)
-    renamed.assumptions += known_functions(renamed)
-    if "acquire" in renamed.history.called():
+    renamed = _renamed(file.history)
+    if "acquire" in renamed.called():
         advice = "If none did, remove the time to live. For fencing tokens, pass --model lease."
-        yield Doubt("no lock expired", advice, renamed.history, model="lease")
+        yield Doubt("no lock expired", advice, renamed, model="lease")
+        for _ in _owner_tokens(file):  # Nothing is left to judge if both doubts are right.
+            yield Doubt(
+                "no lock expired, or the tokens must grow", advice, None, settled_by=_FENCED
+            )
     else:
         advice = "Remove the field with the time to live, and record each expiry as a delete."
-        yield Doubt("no key expired", advice, _with_expiry(renamed.history))
+        yield Doubt("no key expired", advice, _with_expiry(renamed))
 
 
 def _with_expiry(history: History) -> History:

@@ -8,10 +8,13 @@ the lock is free after as many releases as acquires.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise
 
+from harness.core.columns import by_key, of_form
 from harness.core.operations import MISMATCH, Operation, Outcome
+from harness.core.text_numbers import converted
 from harness.core.values import Record, Value
 from harness.histories.guesses.outcomes import unanswered
 from harness.histories.reading import Assumption, Reading
@@ -19,6 +22,8 @@ from harness.histories.reading import Assumption, Reading
 _FIELD = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
 """Matches the name of a field with a fencing token."""
 _TOKENS = (":fence", "fence", ":token", "token")
+_LEAST_JUMP = 100
+"""Tokens that usually differ by less may come from a counter that other objects share."""
 
 
 @dataclass(slots=True)
@@ -83,6 +88,39 @@ def tokens(reading: Reading) -> Iterator[Assumption]:
         return
     reading.change(operations=[replace(it, result=None) for it in plain])
     yield Assumption("no-tokens", words)
+
+
+def may_name_owners(operations: Sequence[Operation]) -> bool:
+    """Whether the tokens look like random numbers or ids of clients, and not like a faulty counter.
+
+    A counter goes back rarely, or by little. Random numbers often jump across much of their range.
+    """
+    acquires = of_form(operations, lambda op: op.call.f == "acquire" and op.result is not None)
+    steps: list[int] = []
+    largest = 0
+    for calls in by_key(acquires).values():
+        numbers = (converted(call.result, "number") for call in calls)
+        granted = [token for token in numbers if isinstance(token, int)]
+        steps += (later - token for token, later in pairwise(granted))
+        largest = max([largest, *map(abs, granted)])
+    holders = {(call.process, call.result) for call in acquires}
+    different = len({token for _, token in holders})
+    if 1 < different == len(holders) == len(dict(holders)) < len(acquires) - 1:
+        return True
+    if (
+        not steps
+        or 4 * sum(step < 0 for step in steps) < len(steps)
+        or different < 0.8 * len(acquires)
+    ):
+        return False
+    return sorted(map(abs, steps))[len(steps) // 2] > max(_LEAST_JUMP, largest // 20)
+
+
+def without_tokens(operations: Sequence[Operation]) -> list[Operation]:
+    """The operations of a lock as those of a mutex."""
+    return [
+        replace(_refused(op), call=replace(op.call, value=None), result=None) for op in operations
+    ]
 
 
 def _holders(reading: Reading) -> Iterator[Assumption]:

@@ -1,12 +1,16 @@
 """Converts histories of Jepsen's Kafka workload to the operations of :mod:`harness.core.logs`.
 
 Their polls do not say where they begin, so this module follows the place of each consumer.
+
+Maelstrom's ``history.edn`` has the last calls as they were generated: their keys are numbers and
+not texts, and their polls have no answers. Its ``history.txt`` has the true values, but no times
+and no rewinds. So a folder needs both files.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +24,8 @@ from harness.histories.reading import Assumption, Reading
 
 KAFKA = "kafka"
 """The id of the assumption that a file is such a history."""
+UNRECORDED = "unrecorded-polls"
+"""The id of the assumption about successful polls without an answer."""
 _STEPS = (SEND, POLL, f":{SEND}", f":{POLL}")
 _IGNORED = ("crash", "debug-topic-partitions")
 
@@ -32,6 +38,23 @@ def is_kafka(reading: Reading) -> bool:
                 case ((name, *_), *_):
                     return name in _STEPS
     return False
+
+
+def add_answers(events: Sequence[Entry], printed: Sequence[Entry]) -> None:
+    """Gives polls the answers that only ``printed`` has, if that has the same calls."""
+    ours, theirs = ([e for e in file if e.f in (SEND, POLL)] for file in (events, printed))
+    if len(ours) == len(theirs) and all(map(_is_same, ours, theirs)):
+        for event, other in zip(ours, theirs, strict=True):
+            event.value = other.value
+
+
+def _is_same(event: Entry, other: Entry) -> bool:
+    alike = (event.process, event.type, event.f) == (other.process, other.type, other.f)
+    return alike and (event.value == other.value or _lacks_answer(event))
+
+
+def _lacks_answer(end: Entry) -> bool:
+    return end.type == "ok" and end.value in (((POLL,),), ((f":{POLL}",),))
 
 
 @dataclass(slots=True)
@@ -55,12 +78,21 @@ def operations(reading: Reading) -> Iterator[Assumption]:
     keys, quiet = _keys_and_last_send(pairs)
     consumers: defaultdict[int | str, _Consumer] = defaultdict(_Consumer)
     kept, numbers = [], dict[int | str, int]()
+    # A transactional producer makes a transaction of every send.
+    transactional = any(call.f == "txn" for call, _ in pairs)
+    if count := sum(_lacks_answer(end) for _, end in pairs):
+        yield Assumption(
+            UNRECORDED, f"polls whose answers were not recorded are not judged: {count}"
+        )
     for call, end in pairs:
         consumer = consumers[call.process]
         if call.f in (ASSIGN, SUBSCRIBE):
+            call.value = tuple(keys[_name(key)] for key in _items(call))
             _move(consumer, call, end, is_late=call.time > quiet)
         elif call.f not in _IGNORED:
-            _rewrite(call, end, [*_steps(consumer, call, end, keys)])
+            if _lacks_answer(end):
+                end.type, end.error, consumer.final = "info", "no answer recorded", False
+            _rewrite(call, end, [*_steps(consumer, call, end, keys)], transactional=transactional)
             call.process = reading.processes[call.process] + FIRST_FINAL * consumer.final
             numbers[call.process] = call.process
             kept.append((call, end))
@@ -70,18 +102,25 @@ def operations(reading: Reading) -> Iterator[Assumption]:
 
 
 def _keys_and_last_send(pairs: list[tuple[Entry, Entry]]) -> tuple[dict[str, Value], int]:
-    """The keys by their names in maps, and the time at which the last send ended."""
-    keys: set[Value] = set()
+    """The keys by their names in maps, and the time at which the last send ended.
+
+    The answers do not tell ``7`` from ``"7"``, so these are one key.
+    """
+    keys: dict[str, Value] = {}
     last = -1
     for call, end in (it for it in pairs if it[0].f not in _IGNORED):
         for item in _items(call):
             match item:
-                case (_, key, _):
-                    keys.add(key)
-                    last = max(last, end.time or call.time)
                 case key if call.f in (ASSIGN, SUBSCRIBE):
-                    keys.add(key)
-    return {it if isinstance(it, str) else show(it): it for it in keys}, last
+                    keys.setdefault(_name(key), key)
+                case (_, key, _):
+                    keys[_name(key)] = key
+                    last = max(last, end.time or call.time)
+    return keys, last
+
+
+def _name(key: Value) -> str:
+    return key if isinstance(key, str) else show(key)
 
 
 def _items(event: Entry) -> tuple[Value, ...]:
@@ -115,9 +154,9 @@ def _steps(
     for item in _items(event):
         match item:
             case ("send" | ":send", key, (int() | None as offset, value)) if item not in asked:
-                yield SEND, key, value, offset if logs.is_offset(offset) else None
+                yield SEND, keys.get(_name(key), key), value, offset
             case ("send" | ":send", key, value):
-                yield SEND, key, value, None
+                yield SEND, keys.get(_name(key), key), value, None
             case ("poll" | ":poll", Record(got)) if all(logs.are_records(it) for _, it in got):
                 # Only the final reads are judged for what they did not get.
                 batches: dict[Value, Any] = dict.fromkeys(places if consumer.final else (), ())
@@ -143,10 +182,11 @@ def _rebalanced(end: Entry) -> set[Value]:
     return {key for some in named if isinstance(some, tuple) for key in some}
 
 
-def _rewrite(call: Entry, end: Entry, steps: list[Step]) -> None:
+def _rewrite(call: Entry, end: Entry, steps: list[Step], *, transactional: bool) -> None:
     """A ``consume`` stays a step, because a single one claims to show all that a group got."""
     steps = steps or [(POLL, None, None, None)]
-    if len(steps) == 1 and steps[0][0] != CONSUME:
+    may_be_open = transactional and end.type == "info" and steps[0][0] == SEND
+    if len(steps) == 1 and steps[0][0] != CONSUME and not may_be_open:
         call.f, call.key, call.value, end.value = steps[0]
     else:
         call.f, call.key = TRANSACT, None

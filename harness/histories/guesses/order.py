@@ -5,7 +5,7 @@ A guess changes a :class:`Reading`, and returns the assumptions that it has made
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from typing import Literal, TypeAlias
 
@@ -25,12 +25,13 @@ from harness.histories.guesses import (
     outcomes,
     records,
     spellings,
+    streams,
     ties,
     times,
     transactions,
     versions,
 )
-from harness.histories.reading import Assumption, Reading, Recorded
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
 
 Stage: TypeAlias = Literal[
     "events",
@@ -41,7 +42,9 @@ Stage: TypeAlias = Literal[
     "names",
     "values",
     "numbers",
+    "answers",
     "steps",
+    "streams",
 ]
 
 GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None]]] = {
@@ -51,6 +54,7 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         records.expected_values,
         answers.unstated_outcomes,
         records.missing_ends,
+        times.endless_calls,
         records.unclear_versions,
         times.nanoseconds,
         records.coarse_times,
@@ -92,7 +96,9 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
     "names": (function_names.known_functions,),
     "values": (spellings.plain_results, numbers.cells, numbers.different_keys),
     "numbers": (numbers.equal_numbers,),
-    "steps": (numbers.equal_steps,),
+    "answers": (transactions.reads_without_answers,),
+    "steps": (transactions.empty_texts, numbers.equal_steps),
+    "streams": (streams.plain_values,),
 }
 
 
@@ -126,7 +132,15 @@ def for_model(recorded: Recorded, *stages: Stage, functions: Set[str] | None = N
     reading = Reading(name, history=recorded.history, functions=functions)
     for stage in stages:
         _guess(reading, stage)
-    return replace(recorded, history=reading.history).assuming(*reading.assumptions)
+
+    def all_doubts() -> Iterator[Doubt]:
+        yield from recorded.doubts()
+        file = Doubted(reading.history, reading.text, lambda _: reading.history)
+        for assumption in reading.assumptions:
+            yield from assumption.other_reading(file) if assumption.other_reading else ()
+
+    changed = replace(recorded, history=reading.history, doubts=all_doubts)
+    return changed.assuming(*reading.assumptions)
 
 
 def _finished(reading: Reading) -> History:

@@ -55,7 +55,7 @@ def plain_results(reading: Reading) -> Iterator[Assumption]:
         yield Assumption("word-as-nil", f"the result {shown:.40} counts as nil")
     if len(others) == len(found):
         given = {*map(written, changes)} - {None}
-        for name, decoded in islice(_decodings(results - plain.keys(), given), 1):
+        for name, decoded in islice(decodings(results - plain.keys(), given), 1):
             plain |= decoded
             yield Assumption("encoded", f"results are taken as {name}")
 
@@ -79,7 +79,7 @@ def _may_be_spelled(result: Value, *, collects: bool) -> bool:
     return isinstance(result, str) or result is False
 
 
-def _decodings(results: Set[Value], given: Set[Value]) -> Iterator[tuple[str, dict[Value, Value]]]:
+def decodings(results: Set[Value], given: Set[Value]) -> Iterator[tuple[str, dict[Value, Value]]]:
     """The decoders that change all results, and make a written value of at least one."""
     known = given | {str(it) for it in given}
     for name, decode in _DECODERS.items():

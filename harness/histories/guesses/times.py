@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from operator import ge, gt
 
 from harness.histories.assemble import Event, EventError, check_order
+from harness.histories.entry import Entry
 from harness.histories.reading import Assumption, Reading
 
 _UNITS = (("seconds", 10**9), ("milliseconds", 10**6), ("microseconds", 10**3), ("nanoseconds", 1))
@@ -22,6 +23,9 @@ _MOST_NS = 2**62
 _ISO = re.compile(r"(.*\d\d:\d\d:\d\d)(?:[.,](\d{1,9})\d*)?(.*)", re.DOTALL)
 _DECIMAL = re.compile(r"\d{1,19}(?:\.\d+)?", re.ASCII)
 _1970 = datetime(1970, 1, 1, tzinfo=UTC)
+_LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1)
+"""The largest whole numbers of small types, and of JavaScript."""
+_NEVER = re.compile(r"\+?inf(inity)?|\d{20}|(0001-01-01|9999-12-31)[T ].*", re.IGNORECASE)
 
 
 GO_BACK = {
@@ -64,6 +68,49 @@ def usable_times(events: Sequence[Event]) -> tuple[bool, list[Assumption]]:
         words = "some events have no time: the order of the lines counts"
         return False, [Assumption("missing-times", words)]
     return len(known) == len(events), []
+
+
+def endless_calls(reading: Reading) -> Iterator[Assumption]:
+    """A completion at the end of time has an unknown outcome, as Porcupine's users record it.
+
+    A record may also have 0 or -1 in place of its end.
+    """
+    if not reading.hand_made:
+        return
+    pairs = [(call, end) for call, end, _ in reading.records] or _after_calls(reading.events)
+    unset = (0, -1) if reading.records else ()
+    count = 0
+    for call, end in pairs:
+        if _is_never(end.time, call.time, unset):
+            end.type, end.time, count = (
+                "fail" if end.type == "fail" else "info",
+                call.time,
+                count + 1,
+            )
+    if count:
+        yield Assumption(
+            "no-end", f"operations without a real end may take effect at any time: {count}"
+        )
+
+
+def _after_calls(events: Sequence[Entry]) -> Iterator[tuple[Entry, Entry]]:
+    """Like :func:`~harness.histories.assemble.pair`, for events that have no indexes yet."""
+    pending: dict[int | str, Entry] = {}
+    for event in events:
+        if event.type == "invoke":
+            pending[event.process] = event
+        elif call := pending.pop(event.process, None):
+            yield call, event
+
+
+def _is_never(end: object, start: object, unset: Sequence[int]) -> bool:
+    if isinstance(end, str) and isinstance(end := _number(end), str):
+        return bool(_NEVER.fullmatch(end))
+    if not isinstance(end, int | float):
+        return False
+    if end in unset:
+        return not isinstance(start, int | float) or start > end
+    return end >= _MOST_NS or end in _LARGEST
 
 
 def nanoseconds(reading: Reading) -> Iterator[Assumption]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -24,17 +25,27 @@ from harness.core import logs
 from harness.core.columns import of_form, samples
 from harness.core.errors import UsageError
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
-from harness.core.operations import History, Outcome, register
+from harness.core.operations import History, Outcome, register, written
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
-from harness.core.transactions import INIT, TRANSACTION_MODELS, TXN
-from harness.core.verdict import LINEARIZABLE, CheckResult, Verdict, gravest
+from harness.core.run import Adequacy, Ending
+from harness.core.steps import READING, as_steps, steps_of
+from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
+from harness.core.values import Value
+from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES, CheckResult, Verdict, gravest
 from harness.core.watches import LISTEN, WATCH
 from harness.histories.guesses.kafka import KAFKA
 from harness.histories.guesses.order import for_model
+from harness.histories.guesses.streams import earlier_data
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
+from harness.runs.judge.history_adequacy import why_untested
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
+
+HINT_S = 2.0
+"""The time limit for finding out whether another initial state explains a violation."""
+EARLY = 1000
+"""This is tried only if one of this number of first operations has read an unwritten value."""
 
 
 def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -45,7 +56,55 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """
     choices = replace(choices, promise=OTHER_NAMES.get(choices.promise or "", choices.promise))
     with within_memory(path):
-        return _judge_readings(path, recorded, choices)
+        recorded = for_model(recorded, "answers")
+        judged = _judge_readings(path, recorded, choices)
+        if judged.outcome is RunOutcome.PASSED:
+            return _if_tested(judged)
+        return _with_initial_hint(judged, recorded, choices)
+
+
+def _if_tested(judged: Judged) -> Judged:
+    """A history that passes its checks is inconclusive if they had nothing to compare."""
+    if not (why := why_untested(judged.record.history)):
+        return judged
+    words = f"The history shows too little: {why}"
+    ending = Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((why,)))
+    return replace(judged, record=replace(judged.record, ending=ending))
+
+
+def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
+    """Names the model with which the history passes, if only initial values make a violation."""
+    record = judged.record
+    model = "multi-register" if judged.model == RW_REGISTER else judged.model or ""
+    entry = MODELS.get(model.partition(":")[0])
+    if entry is None or "initial" not in entry.options or "initial=" in model:
+        return judged
+    if record.history.sessions_only or record.history.completions_only:
+        return judged  # The search would ignore the order of each client.
+    if not record.results[0].anomalies or not _reads_unwritten(record.history):
+        return judged
+    model += f"{',' if ':' in model else ':'}initial=any"
+    promise = choices.promise if choices.promise in OBJECT_PROMISES else None
+    limits = explaining(choices.limits).at_most(HINT_S)
+    wider = replace(choices, model=model, promise=promise, limits=limits, verdict_only=True)
+    with suppress(UsageError):
+        if _judge_object(judged.path, recorded, wider).outcome is RunOutcome.PASSED:
+            hint = f"If there was data at first, the history passes: use --model {model}"
+            hint += "." if promise == choices.promise else ", without --promise."
+            ending = replace(record.ending, sentence=f"{record.ending.sentence} {hint}")
+            return replace(judged, record=replace(record, ending=ending))
+    return judged
+
+
+def _reads_unwritten(history: History) -> bool:
+    known: set[tuple[Value, Value]] = set()
+    for op in history.operations[:EARLY]:
+        known.add((op.call.key, written(op)))
+        known.update((key, value) for f, key, value in steps_of(op.call) if f not in READING)
+        steps = as_steps(op.result) if op.call.f == TXN else [(op.call.f, op.call.key, op.result)]
+        if any(value is not None and (key, value) not in known for _, key, value in steps):
+            return True
+    return False
 
 
 def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -55,6 +114,8 @@ def _judge_readings(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         return judged
     choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
     for doubt in recorded.doubts():
+        if choices.model in doubt.settled_by:
+            continue
         outcome = _outcome_otherwise(doubt, path, recorded, choices)
         late = outcome is RunOutcome.UNDECIDED
         if outcome is RunOutcome.BROKEN or (
@@ -90,7 +151,7 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     if model in (None, "bank") and {*called} >= {"transfer", "read"}:
         return _judge_bank(path, recorded, choices)
     if model is None and _is_log(recorded):
-        return _judge_log(path, recorded, choices)
+        return _judge_stream(recorded, partial(_judge_log, path, choices=choices))
     transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
     if TXN not in called and choices.promise == STRICT_SERIALIZABLE:
         choices = replace(choices, promise=LINEARIZABLE)  # For single operations it is the same.
@@ -111,8 +172,30 @@ def _is_log(recorded: Recorded) -> bool:
     if any(it.id == KAFKA for it in recorded.assumptions):
         return True
     return recorded.history.called().keys() <= logs.REQUIRED | logs.OPTIONAL and any(
-        it.call.f == logs.POLL and logs.is_offset(it.call.value) and logs.are_records(it.result)
-        for it in samples(recorded.history.operations)
+        (op.result or logs.is_offset(op.call.value)) and logs.are_records(op.result)
+        for op in samples(recorded.history.operations)
+        if op.call.f in (logs.POLL, logs.CONSUME)
+    )
+
+
+def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Judged:
+    """Checks logs or watches. Other tools may spell values differently, and use old keys."""
+    judged = check(recorded)
+    if judged.outcome is not RunOutcome.BROKEN:
+        return judged
+    if (plain := for_model(recorded, "streams")).assumptions != recorded.assumptions:
+        judged = check(recorded := plain)
+    if judged.outcome is not RunOutcome.BROKEN or recorded.header.origin_monotonic_ns:
+        return judged
+    if (earlier := earlier_data(recorded.history)) is None:
+        return judged
+    assumed = Assumption("earlier-data", f"assumed that {earlier.words}")
+    other = check(replace(recorded, history=earlier.history).assuming(assumed))
+    if earlier.certain or other.outcome is RunOutcome.BROKEN:
+        return other
+    return judged.undecided(
+        f"There is a violation unless {earlier.words}. Use new keys, or read the old data before "
+        "the first write."
     )
 
 
@@ -123,6 +206,14 @@ def _judge_log(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     register(logs.FUNCTIONS)
     timed = run_timed([LogCheck(knows_faults=False)], Evidence(recorded.history), choices)
     return judged_history(path, recorded, logs.LOG, timed, model_given=False)
+
+
+def _judge_watches(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks a history of watchers or listeners."""
+    if choices.promise not in (None, LINEARIZABLE):
+        raise UsageError(f"{path}: Watches have no consistency levels. Remove --promise.")
+    register((WATCH, LISTEN))
+    return _judge_as(None, path, recorded, choices, WatchCheck(knows_faults=False))
 
 
 def _judge_bank(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -138,11 +229,10 @@ def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks a history against the model of an object."""
     model = choices.model or recorded.header.model
     called = recorded.history.called().keys()
-    if model is None and called & {WATCH.name, LISTEN.name} and called <= WatchCheck.functions:
-        if choices.promise not in (None, LINEARIZABLE):
-            raise UsageError(f"{path}: Watches have no consistency levels. Remove --promise.")
-        register((WATCH, LISTEN))
-        return _judge_as(None, path, recorded, choices, WatchCheck(knows_faults=False))
+    if model is None and called & {WATCH.name, LISTEN.name}:
+        renamed = for_model(recorded, "names", functions=WatchCheck.functions)
+        if renamed.history.called().keys() <= WatchCheck.functions:
+            return _judge_stream(renamed, partial(_judge_watches, path, choices=choices))
     functions = None if model is None else parse_model(model).functions
     recorded = for_model(recorded, "names", "values", "numbers", functions=functions)
     if model is not None:

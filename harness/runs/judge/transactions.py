@@ -11,7 +11,7 @@ from pathlib import Path
 from harness.checker.checks.isolation import level_of_transactions
 from harness.checker.checks.last_reads import RecordedIsolationCheck, all_reads_failed
 from harness.checker.transactions.initial_rows import initial_rows
-from harness.checker.transactions.steps import model_of, require_lists
+from harness.checker.transactions.steps import model_of, require_lists, with_empty_reads
 from harness.core.columns import samples
 from harness.core.errors import UsageError
 from harness.core.findings import GARBAGE_READ
@@ -40,7 +40,7 @@ def judge_transactions(
     if choices.promise and choices.promise in BETWEEN:
         judge = partial(judge_transactions, path, recorded, as_one_object=as_one_object)
         return _between(choices.promise, lambda level: judge(replace(choices, promise=level)))
-    history = recorded.history
+    history = replace(recorded.history, operations=with_empty_reads(recorded.history.operations))
     given = choices.model or recorded.header.model
     model = model_of(samples(history.operations), given)
     timed = not (history.sessions_only or history.completions_only)

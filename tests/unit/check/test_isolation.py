@@ -216,9 +216,27 @@ def test_a_level_that_holds_comes_with_its_order():
 
 
 def test_a_commit_without_the_answers_of_its_reads_is_refused():
-    (read,) = history("x:null").operations
+    write, read = history("x=1", "x:null").operations
     with pytest.raises(UsageError, match="answers of its reads are missing"):
-        check(History([replace(read, result=None)]))
+        check(History([write, replace(read, result=None)]))
+
+
+@pytest.mark.parametrize(
+    ("lines", "verdict"),
+    [
+        (["x:null", "x=1"], Verdict.VALID),
+        (["x:null x=1", "x:1"], Verdict.VALID),
+        (["x=1", "x:1", "x:null"], Verdict.INVALID),
+    ],
+)
+def test_calls_may_have_the_answers_even_if_reads_found_nothing(lines, verdict):
+    bare = [
+        replace(
+            op, call=replace(op.call, value=op.result), result=None, start=3 * at, end=3 * at + 1
+        )
+        for at, op in enumerate(history(*lines).operations)
+    ]
+    assert check_isolation(History(bare)).verdict is verdict
 
 
 def test_a_client_may_repeat_an_aborted_transaction():
