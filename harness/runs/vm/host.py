@@ -34,7 +34,7 @@ from harness.store.run import RunFolder
 
 QUIET_S = 20.0
 """How often a line shows that the guest still works."""
-BOOT_FILES = 600
+BOOT_FILES = 700
 """About how many files the guest reads until it has loaded Python and the harness."""
 
 
