@@ -272,7 +272,13 @@ class StagedFault(PartitionFault):
             self.in_stages = False
             with suppress(*REFUSED):  # The links must be healed in any case.
                 dropped = Counter(await context.cluster.network.dropped()) - Counter(self.before)
-                last = await heal_followers(context, self.cut, self.since_ns, dropped)
+                last = await heal_followers(
+                    context,
+                    self.cut,
+                    self.since_ns,
+                    dropped,
+                    of_leader=SHAPES[self.shape].every_second,
+                )
         proof = await super().end(context)
         return proof.plus(f"; the links of {last} were healed last", last=last) if last else proof
 

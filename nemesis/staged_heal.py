@@ -16,18 +16,19 @@ from harness.core.reachability import connected
 from harness.nemesis.faults import ASK_S, until
 from harness.nemesis.shapes import Cut, around, between
 
-CONTACT_S = 3.0
-"""How long the first stage waits for a packet, because TCP pauses for seconds after a long cut."""
+CONTACT_S = 4.0
+"""How long to wait for a packet of an old leader, because TCP pauses after a long cut."""
 WRITES, EVERY_S = 3, 0.2
 """The additional writes at each returning node after its first packet, and the time for each."""
 
 
 async def heal_followers(
-    context: FaultContext, cut: Cut, since_ns: int, dropped: Mapping[Link, int]
+    context: FaultContext, cut: Cut, since_ns: int, dropped: Mapping[Link, int], *, of_leader: bool
 ) -> str | None:
     """Makes the first stage, if a majority has accepted writes without the other nodes.
 
     ``since_ns`` is the start of the partition, and ``dropped`` has its packets for each link.
+    ``of_leader`` means that it was aimed at the leader.
     Returns the node whose links are still cut, or None if nothing was healed.
     """
     nodes, network = context.cluster.nodes, context.cluster.network
@@ -43,17 +44,21 @@ async def heal_followers(
     kept = cut.links & around(leader, nodes)
     await network.cut(context.id, Cut(fronts=(kept,)).drops)
 
-    async def write_and_listen() -> bool:
+    def write() -> None:
         for node in returning:
             context.seen.write(node)
-        if not isinstance(network, CountsTraffic):
-            return await asyncio.sleep(EVERY_S, True)
+
+    async def has_contact() -> bool:
+        if not (of_leader and isinstance(network, CountsTraffic)):
+            return True
+        write()
         packets = await network.traffic(EVERY_S)
         return any(packets.get(link) for link in between(returning, {*majority} - {leader}))
 
-    await until(write_and_listen, CONTACT_S)
+    await until(has_contact, CONTACT_S)
     for _ in range(WRITES):
-        await write_and_listen()
+        write()
+        await asyncio.sleep(EVERY_S)
     return leader
 
 
