@@ -228,12 +228,6 @@ def nothing_compared(operations: Sequence[Operation]) -> str:
     return ""
 
 
-def no_read_answered(operations: Sequence[Operation]) -> str:
-    """A message that there were reads, but only writes succeeded. Empty if this is not so."""
-    blind = all(it.call.function.blind for it in operations if it.outcome is Outcome.OK)
-    return "no read succeeded" if blind and any(it.call.function.reads for it in operations) else ""
-
-
 def nothing_succeeded(operations: int) -> str:
     """A message that no operation in the history is known to have succeeded."""
     if not operations:

@@ -35,7 +35,6 @@ from harness.core.verdict import (
 )
 from harness.runs.judge.adequacy import (
     adequacy,
-    no_read_answered,
     nothing_compared,
     nothing_succeeded,
 )
@@ -186,8 +185,6 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     ok, failed, _ = history.outcomes()
     missing = result.reason if ok else nothing_succeeded(len(history))
     legal = ok or (model_given and failed == len(history))
-    if ok and not model_given and (unread := no_read_answered(samples(history.operations))):
-        missing, legal = unread, False
     if result.verdict is Verdict.UNKNOWN or not legal:
         words = f"The history shows {'too little' if ok else 'nothing'}: {missing}"
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
