@@ -12,6 +12,7 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
+from harness.core.redaction import Redactor
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst
@@ -122,7 +123,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
         case ExitCode.INTERNAL:
             crash = record.folder / "crash.txt"
             trace = f"\n{crash.read_text()}" if crash.exists() else ""
-            raise HarnessError(how.sentence + trace)
+            raise HarnessError(how.sentence + Redactor(record.secrets).output(trace))
     scripted = record.plan is not None and record.plan.script is not None
     record = with_cause(record, store=kept) if kept or not scripted else record
     report = reports.build(record) if kept or not scripted else None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import gc
 import os
+import shlex
 import signal
 import sys
 import traceback
@@ -24,6 +25,8 @@ from harness import __version__
 from harness.cli.output import delivered
 from harness.core.errors import HarnessError
 from harness.core.gc_control import gc_disabled
+from harness.core.redaction import Redactor
+from harness.core.settings import without_secrets_of
 from harness.core.verdict import ExitCode
 
 SHORT_HELP = """\
@@ -193,7 +196,9 @@ def _signals() -> Iterator[None]:
 
 
 def _complain(words: str, code: int, arguments: Sequence[str] = ()) -> int:
-    from harness.core.settings import without_secrets_of
-
-    click.echo(f"harness: {without_secrets_of(arguments, words)}", err=True)
+    redactor = Redactor()
+    for argument in (*arguments, shlex.join(arguments)):
+        redactor.command(argument)
+    words = redactor.without_known(without_secrets_of(arguments, words))
+    click.echo(f"harness: {words}", err=True)
     return int(code)

@@ -71,6 +71,13 @@ _HINTS = (
     *("curl", "--user", "user ", "mysql", "mariadb", "-cli", "mongosh"),
 )
 """Each match of ``_FORMS`` and ``_IN_TEXT`` has one of these texts, which are faster to find."""
+_COMMON_HINTS = {
+    "key": r"key(?<=[\w.-]key)|keyfile|(?:api|access|account|private|shared)\Wkey",
+    "@": r"://\S{1,400}@|@(?:tcp|unix)\(",
+    "user ": r"user \S+ on\b",
+}
+"""Most logs have these hints, so they count only with their pattern."""
+_IDENTIFIER = re.compile(r"\b(?=[a-f]*\d)(?:[\da-f]{8}-[\da-f-]{27}|[\da-f]{6,})\b")
 _SAME_DIGITS = str.maketrans("0123456789", "7" * 10)
 
 _ABOUT_A_SECRET = (
@@ -137,7 +144,7 @@ class Redactor:
         spans = [*_spans(text, [_PRIVATE_KEY])] if "PRIVATE KEY" in text else []
         offset = 0
         for line in text.split("\n"):
-            if _hints(line, hints) and _may_have_secret(line.translate(_SAME_DIGITS)):
+            if _hints(line, hints) and _may_have_secret(_shape(line)):
                 spans += [(offset + start, offset + end) for start, end in _spans_of_output(line)]
             offset += len(line) + 1
         for start, end in spans:
@@ -177,14 +184,17 @@ class Redactor:
     def _hide(self, text: str, spans: Iterable[Span]) -> str:
         secret = [span for span in spans if not _is_harmless(text, *span)]
         for start, end in secret:
-            self._collect(text[start:end].rstrip(",;})"), _before(text, start))
+            # The value may end before a comment, or be the default of a variable.
+            value = re.sub(r"^\$\{\w+:?-|\s+#.*|\s+$", "", text[start:end])
+            self._collect(value.rstrip(",;})"), _before(text, start))
         return self.without_known(text, secret)
 
     def without_known(self, text: str, spans: Iterable[Span] = ()) -> str:
         """The text without the collected values, and without the ``spans``."""
         secret = [*spans]
-        for value in self.known if "…" in text else filter(text.__contains__, self.known):
-            secret += _occurrences(value, text)
+        for value in self.known:
+            if value[:4] in text or value[-4:] in text:
+                secret += _occurrences(value, text)
         parts, done = [], 0
         for start, end in sorted(secret):
             if start >= done:
@@ -213,18 +223,19 @@ def _occurrences(value: str, text: str) -> Iterator[Span]:
             before, after = (r"[\d.]", r"\d") if value.isdigit() else ("[a-z]{2}", "[a-z/]")
             pattern = f"(?<!{before}){pattern}(?!{after})"
         yield from (found.span() for found in re.finditer(pattern, text))
-    if value[:4] in text or value[-4:] in text:
-        for cut in re.finditer("…", text):
-            for length in range(4, min(len(value), 300)):
-                if text.endswith(value[:length], 0, cut.start()):
-                    yield cut.start() - length, cut.start()
-                if text.startswith(value[-length:], cut.end()):
-                    yield cut.end(), cut.end() + length
+    for cut in re.finditer("…|”|$", text) if "…" in text or value[:9] in text else ():
+        # Without an ellipsis, a short part is more likely an ordinary word.
+        for length in range(4 if cut[0] == "…" else 9, min(len(value), 300)):
+            if text.endswith(value[:length], 0, cut.start()):
+                yield cut.start() - length, cut.start()
+            if text.startswith(value[-length:], cut.end()):
+                yield cut.end(), cut.end() + length
 
 
 def _hints(text: str, hints: Iterable[str] = _HINTS) -> list[str]:
-    # Each line of a history has the field "key".
-    return [*filter(text.lower().replace('"key"', "").__contains__, hints)]
+    lower = text.lower()
+    present = filter(lower.__contains__, hints)
+    return [hint for hint in present if re.search(_COMMON_HINTS.get(hint, ""), lower)]
 
 
 def _before(text: str, start: int) -> str:
@@ -238,7 +249,12 @@ def _is_harmless(text: str, start: int, end: int) -> bool:
     )
 
 
-@lru_cache(maxsize=4096)  # Most lines of a log differ only in their numbers.
+def _shape(line: str) -> str:
+    """What lines have in common that differ only in their numbers, as most lines of a log do."""
+    return _IDENTIFIER.sub("a7" * 20, line).translate(_SAME_DIGITS)
+
+
+@lru_cache(maxsize=4096)
 def _may_have_secret(line: str) -> bool:
     return any(_spans_of_output(line))
 
@@ -255,7 +271,10 @@ def _spans_of_output(line: str) -> Iterator[Span]:
 
 
 def _spans(text: str, patterns: Iterable[str]) -> Iterator[Span]:
+    has_name = re.search(NAME, text, re.IGNORECASE) or "identified" in text.lower()
     for pattern in patterns:
+        if NAME in pattern and not has_name:
+            continue  # These patterns are the slow ones.
         for found in re.finditer(pattern, text, re.IGNORECASE | re.MULTILINE):
             start, end = found.span(found.re.groups)
             quoted = end - start > 1 and text[start] == text[end - 1] and text[start] in "\"'"

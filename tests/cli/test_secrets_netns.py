@@ -92,6 +92,11 @@ def leaks(outputs: dict[str, bytes]) -> dict[str, list[bytes]]:
     return found
 
 
+def public_files(folder: Path) -> dict[str, bytes]:
+    files = filter(Path.is_file, folder.glob("runs/**/*"))
+    return {str(path): path.read_bytes() for path in files if not is_private(path)}
+
+
 @pytest.fixture(autouse=True)
 def _with_token(monkeypatch: pytest.MonkeyPatch) -> None:
     need("netns")
@@ -118,6 +123,24 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     assert harness("replay", str(plan.parent), cwd=job.workspace).returncode == 1
 
 
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("env DIES=0 DB_PASSWORD=Zq9env", "DB_PASSWORD=Zq9.env"),
+        ('"Zq9clientZq9"', '"Zq9clientZq9" + typo'),
+        ("raise harness.Failed(self.echo)", 'typo("Zq9clientZq9")'),
+    ],
+    ids=["command", "import", "call"],
+)
+def test_a_mistake_of_the_user_shows_no_secret(old: str, new: str, tmp_path: Path) -> None:
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text.replace(old, new))
+    (tmp_path / "shop.conf").chmod(0o600)
+    done = harness_process("suite", cwd=tmp_path)
+    assert done.returncode == 2
+    assert not leaks(public_files(tmp_path) | {"console": (done.stdout + done.stderr).encode()})
+
+
 def test_the_last_words_of_a_server_have_no_secret(tmp_path: Path) -> None:
     for name, text in FILES.items():
         (tmp_path / name).write_text(text.replace("DIES=0", "DIES=1"))
@@ -126,7 +149,6 @@ def test_the_last_words_of_a_server_have_no_secret(tmp_path: Path) -> None:
     assert done.returncode == 5 and "FATAL" in done.stdout
     (tmp_path / "shop.conf").unlink()  # A later command has only the folder.
     assert not harness_process("report", "runs/latest", "runs", cwd=tmp_path).returncode
-    files = (path for path in tmp_path.glob("runs/**/*") if path.is_file() and not is_private(path))
-    outputs = {path.name: path.read_bytes() for path in files}
-    assert outputs.keys() >= {"report.html", "junit.xml", "index.html"}
+    outputs = public_files(tmp_path)
+    assert {Path(name).name for name in outputs} >= {"report.html", "junit.xml", "index.html"}
     assert not leaks(outputs | {"console": (done.stdout + done.stderr).encode()})

@@ -13,6 +13,7 @@ CONFIGURATION = (
     "db --auth '§' --dir=$PWD/data",
     'command: ["db", "--requirepass", "§", "--port", "1"]',
     "command:\n  - --pass\n  - §\n  - --port",
+    "api key: §",
     "PGPASSWORD=§ psql",
     '- "DB_PASSWORD=§"',
     "  DB_PASSWORD: §\n  PORT: 1",
@@ -75,6 +76,12 @@ def test_only_the_secret_is_hidden(secret: str) -> None:
 )
 def test_no_part_of_a_secret_stays(text: str) -> None:
     assert "horse" not in Redactor().configuration(text)
+
+
+def test_the_fast_search_of_logs_knows_every_form() -> None:
+    for line in "\n".join(CONFIGURATION).replace("§", "Tr0ub4dor").splitlines():
+        if "Tr0ub4dor" not in Redactor().text(line):
+            assert "Tr0ub4dor" not in Redactor().output(line)
 
 
 def test_a_known_value_is_hidden_without_its_name() -> None:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
 from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
@@ -46,6 +47,8 @@ def _candidates(spec: RunSpec) -> Iterator[str]:
 
 
 def _of_command(program: str, *arguments: str) -> Iterator[str]:
+    if re.match(r"\w+=", program):  # Its value may be a secret, which must not become the name.
+        raise UsageError("--server is not run by a shell. Put `env` before its variables.")
     # Path.is_file would raise an error for a word that is too long to be a path.
     files = [Path(it) for it in arguments if os.path.isfile(it)]  # noqa: PTH113
     if not _LAUNCHER.fullmatch(Path(program).name):

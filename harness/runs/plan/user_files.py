@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from string import Template
 
 from harness.core.files import is_private
 from harness.core.plan import RunSpec
@@ -42,6 +43,7 @@ _CONFIGURATION = re.compile(
     r"|Dockerfile.*"
 )
 _PRIVATE = re.compile(rf"(?i){NAME}|\b(env|keys?|pem|acl|creds)\b")
+_ASSIGNMENT = re.compile(r"""(?<!\S)(\w+)=["']?([^\s"';]+)""")
 _IMPORT = re.compile(r"^[ \t]*(?:from ([\w.]+) import|import ([\w., ]+))", re.MULTILINE)
 
 
@@ -82,6 +84,12 @@ def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
     files, redactor = files_of(spec), redactor_for(spec)
     for file in files:
         file.source(redactor)
+    # A variable with any name is a secret if it is used as one.
+    texts = [spec.server, *(file.text for file in files if not _CODE.fullmatch(file.path.suffix))]
+    for text in (text for text in texts if "$" in text):
+        for variables in (os.environ, dict(_ASSIGNMENT.findall("\n".join(texts)))):
+            template = Template(re.sub(r"(\$\{\w+):?[-?][^}]*", r"\1", text))
+            redactor.configuration(template.safe_substitute(variables))
     # A plain word may still turn out to be the name of the system.
     REMEMBERED.update(secret for secret in redactor.known if not PLAIN.fullmatch(secret))
     return files, redactor

@@ -47,6 +47,8 @@ class SetupRecorder:
         redactor = self._redactor
         with suppress(OSError):  # In this file, Compose has filled in the variables.
             redactor.configuration((self._folder / "compose.json").read_text())
+        if record.ending.exit_code is not ExitCode.VALID:
+            public(record.logs, redactor)  # The verdict may quote a password that a log names.
         REMEMBERED.update(redactor.known)
         ending, results = public((record.ending, record.results), redactor)
         if (ending, results) != (record.ending, record.results):

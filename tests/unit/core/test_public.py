@@ -17,6 +17,7 @@ from harness.core.files import is_private
 from harness.core.plan import RunSpec
 from harness.core.public import public, public_record, public_spec, redactor_for
 from harness.core.redaction import Redactor
+from harness.runs.plan.user_files import learn_secrets
 from harness.store.results import Results
 from harness.store.sharing import is_shared
 from harness.suites.campaign import Combination
@@ -41,6 +42,22 @@ def test_a_secret_of_a_command_is_hidden_in_each_echo(command: str, secret: str)
     assert public_spec(spec).server == command.replace("§", "***")
     echoes = f"{secret} {quote(secret)} {json.dumps(secret)} {secret[:5]}…{secret[-4:]}"
     assert public(echoes, redactor_for(spec)) == '*** *** "***" ***…***'
+
+
+@pytest.mark.parametrize(
+    ("value", "secret"),
+    [
+        ("${LOGIN}", "Xk3vfile"),
+        ("${OUTER:?}", "Xk3vcaller"),
+        ("${UNSET:-Xk3vdefault}", "Xk3vdefault"),
+    ],
+)
+def test_a_variable_that_is_used_as_a_password_is_one(value, secret, tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("OUTER", "Xk3vcaller")
+    (tmp_path / ".env").write_text("LOGIN=Xk3vfile\nTAG=release7")
+    (tmp_path / "compose.yml").write_text(f"image: $TAG\nDB_PASSWORD: {value}")
+    _, redactor = learn_secrets(RunSpec(compose=str(tmp_path / "compose.yml")))
+    assert public(f"release7 {secret} “{secret[:9]}”", redactor) == "release7 *** “***”"
 
 
 def test_options_without_a_secret_stay() -> None:
