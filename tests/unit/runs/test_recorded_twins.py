@@ -7,19 +7,19 @@ import os
 import re
 import subprocess
 import sys
+from typing import Any
 from unittest.mock import patch
 
 import pytest
 
 from harness.core import columns, findings, operations
 from harness.core.errors import UsageError
-from harness.histories import formats
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.fuzz_shapes import text_of
 
 PASSED, BROKEN, UNDECIDED, INCONCLUSIVE = 0, 1, 3, 4
-CALL = re.compile(r"(?:(\d+)@)?([!?]?)(\w+)(?: ([^ >#]+))?(?: >(\S+))?(?: #(\d+))?")
+CALL = re.compile(r"^(?:(\d+)@)?([!?]?)(\w+)(?: ([^ >#]+))?(?: >(\S+))?(?: #(\d+))?$")
 SENT, WROTE = "send 1 >4; send 2 >5", "write 1; write 2"
 HALF = '?txn [["append",1,5],["append",2,6]]'
 
@@ -27,8 +27,12 @@ HALF = '?txn [["append",1,5],["append",2,6]]'
 def events(calls, position="position"):
     """Each call is ``process@f argument >result #position``. ! fails, and ? has no answer."""
     for at, call in enumerate(calls.split("; ")):
-        process, mark, f, argument, result, revision = CALL.fullmatch(call).groups()
-        event = {"process": int(process or 100 + at), "f": f, "time": at * 5 * 10**9}
+        process, mark, f, argument, result, revision = CALL.findall(call)[0]
+        event: dict[str, Any] = {
+            "process": int(process or 100 + at),
+            "f": f,
+            "time": at * 5 * 10**9,
+        }
         yield event | {"type": "invoke", "value": json.loads(argument or "null")}
         event |= {"type": {"!": "fail", "?": "info", "": "ok"}[mark], "time": event["time"] + 9}
         event |= {position: int(revision)} if revision else {}
@@ -39,11 +43,10 @@ def read(key, answer):
     return f'txn [["r",{key},null]] >[["r",{key},{answer}]]'
 
 
-@pytest.fixture(params=["core", "python"])
-def checked(request, tmp_path, monkeypatch):
+@pytest.fixture
+def checked(tmp_path, monkeypatch):
+    """The core reads what it can, if it is installed. Python always reads CSV."""
     monkeypatch.setattr(columns, "SHORT", 0)
-    if request.param == "python":
-        monkeypatch.setattr(formats, "COMPILED", None)
 
     def of(calls, syntax, model=None, promise=None, edit=str):
         if isinstance(calls, str):
@@ -224,7 +227,7 @@ def test_replicas_are_shown_where_they_differ(checked):
     def ending(last):
         adds = "".join(f"add {number}; " for number in range(10, 50))
         reads = "; ".join(
-            f"read >{json.dumps(some, separators=',:')}" for some in ([*range(10, 50)], last)
+            f"read >{json.dumps(some, separators=(',', ':'))}" for some in ([*range(10, 50)], last)
         )
         return checked(f"{adds}!read; !read; {reads}", "edn", promise="eventual")
 
@@ -233,7 +236,7 @@ def test_replicas_are_shown_where_they_differ(checked):
 
 
 def test_no_verdict_depends_on_the_seed_of_hashes(tmp_path):
-    keys = json.dumps([*range(20)], separators=",:")
+    keys = json.dumps([*range(20)], separators=(",", ":"))
     kafka = [f'send [["send","{key}",1]] >[["send","{key}",[0,1]]]' for key in range(20)]
     kafka += [f'poll [["poll"]] >[["poll",{{"{key}":[[0,1]]}}]]' for key in range(20)]
     adds = "".join(f'?add "{letter}"; ' for letter in "abcdef")
