@@ -178,7 +178,11 @@ async def _exit_code(child: subprocess.Popen[bytes], timeout_s: float | None = N
     """Waits for the end of a process. Returns None if it still runs after ``timeout_s``."""
     if child.poll() is not None:
         return child.returncode
-    loop, ended, descriptor = asyncio.get_running_loop(), asyncio.Event(), os.pidfd_open(child.pid)
+    loop, ended, descriptor = (
+        asyncio.get_running_loop(),
+        asyncio.Event(),
+        linux.pidfd_open(child.pid),
+    )
     # The exit code of a traced process comes only after its tracer has seen it.
     loop.add_reader(descriptor, lambda: None if child.poll() is None else ended.set())
     try:

@@ -282,12 +282,13 @@ class Processes:
 
     Implements :class:`~harness.core.cluster.ProcessControl`. ``spawn`` starts the servers. The
     agent does everything else. ``ended`` is called after a server was killed, before :meth:`kill`
-    returns.
+    returns. ``exit_code`` is needed for servers that the agent has not started.
     """
 
     agent: Requests
     spawn: Spawn
     ended: Callable[[], Awaitable[None]] | None = None
+    exit_code: Callable[[str], Awaitable[int | None]] | None = field(default=None, kw_only=True)
     _specs: dict[str, ServerSpec] = field(default_factory=dict)
     _extensions: dict[str, ServerSpec] = field(default_factory=dict)
     _starts: Counter[str] = field(default_factory=Counter)
@@ -354,6 +355,8 @@ class Processes:
     async def state(self, node: str) -> ProcessState:
         answer = await self.agent.request("state", node=node)
         code = answer.get("exit_code")
+        if self.exit_code and answer["state"] == "gone":
+            code = await self.exit_code(node)
         return ProcessState(answer["state"], answer["pid"], self._starts[node], code)
 
 

@@ -28,6 +28,7 @@ HOME = "/node"
 """The path of a node's home inside the node's container."""
 
 _PROXY = (PYTHON, "-I", "-S", f"{images.CODE}/harness/agent/network/tcp_proxy.py")
+_EXIT_POLLS, _EXIT_POLL_S = 20, 0.05
 _PORT_S = 10.0
 _SUBNET_IN_USE = 403
 
@@ -88,6 +89,8 @@ class NodeProvisioner(Provisioner):
     gateway: str = ""
     """The host's address in the nodes' network."""
     published: dict[str, int] = field(default_factory=dict)
+    executions: dict[str, str] = field(default_factory=dict)
+    """Node → the engine's ID of the last start of its server."""
 
     async def build(self) -> DockerCluster:
         """Creates the cluster. If this fails, the caller still has to call :meth:`end`.
@@ -116,7 +119,7 @@ class NodeProvisioner(Provisioner):
             request=request,
             addresses={node: self.inits[node][0] for node in request.nodes},
             network=network,
-            processes=Processes(agent, self._spawn),
+            processes=Processes(agent, self._spawn, exit_code=self._exit_code),
             resources=Resources(agent, groups.owner_name()),
             published=self.published,
             host_programs=bool(self.folders),
@@ -196,7 +199,7 @@ class NodeProvisioner(Provisioner):
     async def _spawn(self, node: str, spec: ServerSpec) -> None:
         # Programs of this host are found through this host's PATH.
         path = {"PATH": os.environ.get("PATH", os.defpath)} if self.folders else {}
-        await self.calls(
+        self.executions[node] = await self.calls(
             self.engine.execute,
             self.containers[node],
             ("sh", "-c", 'exec "$@" >>log.txt 2>&1 </dev/null', "sh", *spec.argv),
@@ -204,6 +207,15 @@ class NodeProvisioner(Provisioner):
             user=self.user,
             workdir=HOME,
         )
+
+    async def _exit_code(self, node: str) -> int | None:
+        """Asks several times, because the engine learns of an exit later than the agent."""
+        for _ in range(_EXIT_POLLS if node in self.executions else 0):
+            code = await self.calls(self.engine.exit_code_of, self.executions[node])
+            if code is not None:
+                return code
+            await asyncio.sleep(_EXIT_POLL_S)
+        return None
 
 
 def node_user() -> str:
