@@ -308,7 +308,7 @@ class DamageFault(CrashRiskFault):
     async def move(self, context: FaultContext, node: str) -> None:
         """Repairs the data of a server that has exited, damages another place, and restarts it."""
         disks = _backups_of(context)
-        if disks and not await Repair(context, disks, node, self.since_ns).restore_if_unused():
+        if disks and not await disks.is_damage_in_place(node):
             self.damaged_before.add(node)
         await disks_of(context).repair(node)
         self.damaged.pop(node, None)

@@ -42,24 +42,30 @@ class Repair:
 
     async def run(self) -> bool:
         """Returns whether the node has all its data and no damage. The server may be left down."""
-        if await self.restore_if_unused():
+        context, disks, node = self.context, self.disks, self.node
+        has_exited = await state_of(context, node) == "gone"
+        await context.cluster.processes.kill(node)  # Otherwise a supervisor could restart it.
+        if len(context.cluster.nodes) == 1 and await self._was_unused():
+            await disks.restore(node)
             return True
-        is_in_place = await self.disks.is_damage_in_place(self.node)
-        await self.disks.repair(self.node)
+        is_in_place = await disks.is_damage_in_place(node)
+        await disks.repair(node)
         if self._has_answered():
             return False
-        if is_in_place and await self._starts():
-            return True
-        # A leader's log has no gaps. So the nodes that store a new write have all earlier ones.
-        if self.context.led and await self._others_write() and not self._has_answered():
-            await self.disks.restore(self.node)
+        if is_in_place:
+            if await self._starts():
+                return True
+            if has_exited := await state_of(context, node) == "gone":
+                await context.cluster.processes.kill(node)
+        # A server that kept running may have worked for its peers. Even one that has exited may
+        # have told them something, so it does not count as intact with the backup.
+        if has_exited and (await self._was_unused() or await self._others_have_all()):
+            await disks.restore(node)
         return False
 
-    async def restore_if_unused(self) -> bool:
-        """Restores the backup if no client has relied on the server. Returns whether it did."""
-        context, seen = self.context, self.context.seen
-        # A supervisor could restart even a server that has exited.
-        await context.cluster.processes.kill(self.node)
+    async def _was_unused(self) -> bool:
+        """Whether no client has relied on the server, which is down now."""
+        seen = self.context.seen
         calls = {*seen.open}
 
         def was_used() -> bool:
@@ -69,10 +75,7 @@ class Repair:
             return was_used() or calls.isdisjoint(seen.open)
 
         await until(is_decided, ANSWER_S)
-        if was_used():
-            return False
-        await self.disks.restore(self.node)
-        return True
+        return not was_used()
 
     def _has_answered(self) -> bool:
         return self.context.seen.has_answered(self.node, self.since_ns)
@@ -87,14 +90,14 @@ class Repair:
 
         return await until(is_decided, START_S) and await state_of(context, node) != "gone"
 
-    async def _others_write(self) -> bool:
-        """Whether the server is down, and the other nodes acknowledge a write without it."""
+    async def _others_have_all(self) -> bool:
+        """Whether the other nodes acknowledge a write under a leader while the server is down.
+
+        A leader's log has no gaps. So the nodes that store a new write have all earlier ones.
+        """
         context, since_ns = self.context, self.context.seen.now()
-        if await state_of(context, self.node) != "gone":
-            return False
-        await context.cluster.processes.kill(self.node)
 
         async def has_written() -> bool:
             return any(context.seen.acknowledged(context.cluster.nodes, since_ns))
 
-        return await until(has_written, START_S)
+        return context.led and await until(has_written, START_S) and not self._has_answered()

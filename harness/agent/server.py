@@ -554,7 +554,7 @@ class Agent:
         """Returns whether the last damage is still ``in_place``."""
         return {"in_place": self._ask_disk(node, "is_damage_in_place")}
 
-    def _do_restore(self, node: str) -> None:
+    def _do_restore_backup(self, node: str) -> None:
         """Restores all files as they were before the last damage."""
         self._ask_disk(node, "restore")
 

@@ -23,7 +23,7 @@ def unless_refused(
     if result is None or result.verdict is not Verdict.INVALID or not injector.seen.sets_pace:
         return result
     anomaly = result.anomalies[0]
-    for fault, nodes in injector.claims.of(MAY_EXIT_LATER).by_fault.items():
+    for fault, nodes in reversed(injector.claims.of(MAY_EXIT_LATER).by_fault.items()):
         if injector.started[fault.partition(".")[0]] > (anomaly.at_ns or 0) + allowed_s * SECOND:
             continue
         for node in sorted(nodes):

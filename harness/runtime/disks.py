@@ -62,7 +62,7 @@ class Disks:
         return bool(answer["in_place"])
 
     async def restore(self, node: str) -> None:
-        await self._agent.request("restore", node=node)
+        await self._agent.request("restore_backup", node=node)
 
     async def end_set_up(self, *, settled: bool = False) -> None:
         await self._agent.request("end_set_up", settled=settled)

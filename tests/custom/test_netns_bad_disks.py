@@ -9,6 +9,7 @@ import pytest
 
 import harness
 from harness.core.verdict import Verdict
+from harness.runs.judge.lost_files import lost_files
 from harness.store.load import load_run
 from tests.cli.commands import need
 
@@ -68,7 +69,10 @@ def test_a_server_may_refuse_but_not_forget_or_crash(tmp_path, how, reaction, ve
         keep_going=True,
         out=tmp_path,
     )
+    assert result.folder
     record = load_run(result.folder)
     assert record.faults[0].took_effect.holds
     found = {check.checker: check.verdict for check in record.results}
     assert found == dict.fromkeys(found, Verdict.VALID) | verdicts
+    for anomaly in (anomaly for check in record.results for anomaly in check.anomalies):
+        assert len(lost_files(record, anomaly)) == (reaction == "forget")

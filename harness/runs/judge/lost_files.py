@@ -1,11 +1,13 @@
-"""Says which files the power losses before a violation have changed."""
+"""Says which files power losses and damage have changed before a violation."""
 
 from __future__ import annotations
 
 from math import inf
 
+from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
 from harness.core.circumstances import STALLS, end_of, named_by, shows_data
+from harness.core.columns import FOREVER
 from harness.core.faults import Effect
 from harness.core.operations import Outcome
 from harness.core.run import RunRecord
@@ -15,6 +17,23 @@ SHOWN = 3
 
 
 def lost_files(record: RunRecord, anomaly: Anomaly) -> list[str]:
+    """Sentences about the files that faults had changed before an anomaly."""
+    return _damage(record, anomaly) + _power_losses(record, anomaly)
+
+
+def _damage(record: RunRecord, anomaly: Anomaly) -> list[str]:
+    """A sentence for each node that ran with damaged data. With traces, the cause says this."""
+    ends = (call.end or call.start for call in named_by(record, anomaly))
+    until_ns = max([*ends, anomaly.at_ns or 0]) or FOREVER
+    sentences = []
+    for node in record.plan.nodes if record.plan and not record.traces else ():
+        damage = accepted_damage(record, node, until_ns)
+        if places := [f"{place} ({fault})" for place, fault in damage.items() if place]:
+            sentences.append(f"{node} had started with damaged data: {'; '.join(places[-SHOWN:])}.")
+    return sentences
+
+
+def _power_losses(record: RunRecord, anomaly: Anomaly) -> list[str]:
     """A sentence for each node's power loss that is closest to an anomaly.
 
     This is the first one after the writes that the anomaly names. Without such writes, it is the

@@ -49,7 +49,9 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
     (tmp_path / "log.txt").write_text(log)
     exits = Exits(during(MAY_EXIT, effects, tmp_path), exact=False)
     exits.add("n1", exit_code=code)
-    assert exits.result().figures["violations"] == crashes
+    result = exits.result()
+    assert result
+    assert result.figures["violations"] == crashes
 
 
 @pytest.mark.parametrize(
@@ -63,4 +65,6 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
 )
 def test_damage_excuses_only_its_node_and_later_outages(kind, nodes, at_ns, verdict):
     result = CheckResult("any", Verdict.INVALID, "", (Anomaly(kind, "", at_ns=at_ns, nodes=nodes),))
-    assert unless_refused(result, during(MAY_EXIT_LATER)).verdict is verdict
+    judged = unless_refused(result, during(MAY_EXIT_LATER))
+    assert judged
+    assert judged.verdict is verdict

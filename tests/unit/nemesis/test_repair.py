@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
@@ -16,7 +17,7 @@ from tests.fakes import FakeCluster, FakeTarget, context, run
 @pytest.mark.parametrize(
     ("writes", "has_leader", "is_in_place", "is_restored", "is_sound"),
     [
-        ([], False, False, True, True),
+        ([], False, False, True, False),
         ([("n1", 0.5)], True, False, False, False),  # The answer arrives after the server's exit.
         ([("n2", 0)], True, False, False, False),
         ([("n2", 0)], True, True, False, True),
@@ -34,8 +35,9 @@ def test_when_the_backup_is_used(writes, has_leader, is_in_place, is_restored, i
     async def repair():
         cluster, journal, disks = FakeCluster(), Journal(), AsyncMock()
         disks.is_damage_in_place.return_value = is_in_place
+        await cluster.processes.kill("n1")
         seen = Observations(journal.operations, journal.now, open=journal.open)
-        target = FakeTarget(cluster) if has_leader else object()
+        target: Any = FakeTarget(cluster) if has_leader else object()
         where = replace(context(cluster), target=target, seen=seen)
         _, result = await asyncio.gather(write(journal), Repair(where, disks, "n1", 0).run())
         return disks.restore.called, result

@@ -1,6 +1,7 @@
 """Tests that faults on real nodes count the voters that the system names."""
 
 from itertools import repeat
+from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
@@ -13,7 +14,7 @@ from tests.unit.nemesis.test_operators import NODES, Model
 
 
 def real(voters=NODES, **mishaps):
-    model = Model(**mishaps)
+    model: Any = Model(**mishaps)
     model.voters = {*voters}
     del model.remove_member  # members() alone is enough.
     where = context(model.cluster, model)
