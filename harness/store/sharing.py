@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.core.files import is_private
-from harness.store.layout import SETUP
+from harness.store.layout import VERDICT
 from harness.store.load import is_run_folder
 
 
 def is_shared(path: Path, out: Path) -> bool:
-    """False for a private file, and for a run that has not been searched for secrets yet."""
+    """False for a private file, and for a run that has not ended and so was not searched."""
     folders = (folder for folder in path.parents if folder.is_relative_to(out))
     runs = filter(is_run_folder, folders)
-    searched = all((run / "report.html").exists() or (run / SETUP).exists() for run in runs)
+    searched = all((run / "report.html").exists() or (run / VERDICT).exists() for run in runs)
     return searched and not is_private(path)

@@ -127,6 +127,8 @@ def test_only_the_folder_is_served_and_nothing_is_changed(served: Served) -> Non
     folder = served.fail(3, LOST, "7 additions are lost")
     place = f"{served.address}{folder.parent.name.replace(':', '%3A')}/{folder.name}"
     assert status(f"{place}/plan.json") == status(f"{place}/report.html") == 200
+    (folder / "plan.json").chmod(0o600)
+    assert status(f"{place}/plan.json") == 404
     for path in ("%2e%2e/secret.txt", "link/secret.txt", "%2e%2e/report.html", "//etc/passwd"):
         assert status(served.address + path) == 404, path
     assert status(served.address, Host="elsewhere.example") == 400

@@ -119,7 +119,7 @@ def test_files_are_shared_only_after_the_search(tmp_path: Path) -> None:
 
 
 def test_a_report_that_does_not_fit_leaves_no_part(tmp_path: Path) -> None:
-    run = replace(records.stale_read(), folder=tmp_path)
+    run = replace(records.stale_read(), folder=tmp_path, missing={})
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (50_000, limits[1]))
     try:
