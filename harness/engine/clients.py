@@ -305,6 +305,8 @@ class Worker:
                 if session is None or session.busy:
                     session = self._sessions[node] = _Session(self._new_process())
                 if self.route and not call.function.session:
+                    if node == self.node:  # Otherwise calls would pile up behind a slow start.
+                        await await_started(self._client(session, node))
                     # At its own node, a thread has an old and a young call if the node does not
                     # answer. So calls are waiting whenever the node returns, even if the others
                     # just timed out.
@@ -400,10 +402,13 @@ class Worker:
         async with aclosing(_Session(self._new_process())) as session:
             yield partial(self._send, session, node)
 
-    async def _send(self, session: _Session, node: str, call: Call) -> Completion:
+    def _client(self, session: _Session, node: str) -> Client:
         if session.client is None:
             session.client = self.make_client(self.cluster, node, session.process)
-        client = session.client
+        return session.client
+
+    async def _send(self, session: _Session, node: str, call: Call) -> Completion:
+        client = self._client(session, node)
         # Other timers could change the order of events in stored simulations.
         limit = session.limit if self.route else None
         done = await perform(

@@ -74,6 +74,7 @@ class ProgramPool:
         """
         argv = expand_client(self.command, cluster, node)
         spare, new = self._spare[node, *argv], None
+        began_s = time.monotonic()
         while True:
             for process in spare[::-1]:
                 if process.mistake:
@@ -90,16 +91,27 @@ class ProgramPool:
                     return process
             if new and new.has_ended and not new.is_used:
                 return new
-            is_needed = new not in spare and not any(map(_is_closing, spare))
-            if is_needed and len(spare) < MOST_BUSY and not self._starting.locked():
+            if new not in spare and self._may_start(spare, time.monotonic() - began_s):
                 async with self._starting:
                     new = await self.start(cluster, node, argv)
             else:
                 await asyncio.sleep(POLL_S)
 
+    def _may_start(self, busy: Sequence[ProgramProcess], waited_s: float) -> bool:
+        """Whether a new process is better than a longer wait for the busy ones of a node."""
+        if self._starting.locked() or len(busy) >= MOST_BUSY or any(map(_is_closing, busy)):
+            return False
+        # A process that starts without a greeting has lost its caller, and will soon be free.
+        if any(process.is_used and process.start_s is None for process in busy):
+            return False
+        return waited_s >= max((process.start_s or 0 for process in busy), default=0)
+
     def _is_unusable(self, process: ProgramProcess) -> bool:
         waited_s = time.monotonic() - process.last_s
-        if process.has_ended or process.failures >= MOST_FAILURES:
+        # Refusals are usual while a server is down, and a new process would get them, too.
+        is_lasting = process.last_s - process.failing_since_s > 2 * (process.start_s or 0)
+        is_stuck = process.failures >= MOST_FAILURES and (process.is_doubtful or is_lasting)
+        if process.has_ended or is_stuck:
             return True
         if process.idle.is_set():
             return process.is_doubtful and process.may_be_connected()

@@ -54,6 +54,7 @@ class ProgramProcess:
         mistake: how the process has broken the protocol, which ends it.
         errors: the end of its standard error.
         failures: the number of operations in a row that it has not answered with ``ok``.
+        failing_since_s: the monotonic time of the first of them.
         is_used: whether a client has borrowed it.
         is_overdue: whether it was killed because no usable answer came.
         is_late: whether the caller has stopped waiting for the last answer.
@@ -78,7 +79,7 @@ class ProgramProcess:
         self.failures = 0
         self.is_used = self.is_overdue = self.is_late = False
         self.start_s: float | None = None
-        self._began_s = self.last_s = time.monotonic()
+        self._began_s = self.last_s = self.failing_since_s = time.monotonic()
         for pipe, read in ((self._stdout, self._read_answers), (self._stderr, self._read_errors)):
             os.set_blocking(pipe, False)
             self._loop.add_reader(pipe, read)
@@ -134,6 +135,8 @@ class ProgramProcess:
         else:
             self._note_start()
             self.answer, self.last_s = answer, time.monotonic()
+            if not self.failures:
+                self.failing_since_s = self.last_s
             if not self._is_optional or "unknown" in answer:
                 self.failures = 0 if "ok" in answer else self.failures + 1
             self.idle.set()

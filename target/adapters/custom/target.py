@@ -6,6 +6,7 @@ import asyncio
 import re
 import secrets
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from typing import Any
@@ -275,6 +276,8 @@ class CustomTarget:
             running = await running_nodes(cluster)
             # The limit grows, because some clients take seconds to start and to connect.
             limit_s = max(STATUS_S, min((now() - began) / 3, self._options.operation_timeout_s))
+            if isinstance(self._client, str):  # A program cannot take a new call any sooner.
+                limit_s = max(limit_s, self._options.operation_timeout_s)
             asked = await asyncio.gather(*(self._probe(cluster, it, limit_s) for it in running))
             silent = [words for answered, words in asked if not answered]
             refused = [words for _, words in asked]
@@ -282,12 +285,17 @@ class CustomTarget:
                 return next(iter([*silent, *refused]), "no node runs")
             return await self._leader_problem(cluster, running)
 
+        if isinstance(self._client, str) and not self._pool.has_answered:
+            with suppress(TimeoutError):  # The start of the programs has its own time limit.
+                async with asyncio.timeout(timeout_s):
+                    if not await problem():
+                        return
         try:
             await await_ready(problem, timeout_s)
         except NodeFailure as failure:
             if isinstance(self._client, str) and not (self._pool.has_answered or self._exits):
-                hint = "The client has printed no answer. Does it flush each line?"
-                raise NodeFailure(f"{hint} So {failure}") from None
+                hint = "The client printed no answer. Flush each line, or raise --ready-timeout."
+                raise NodeFailure(f"{hint} Without one, {failure}") from None
             raise
         self._errors.has_started = True
 
