@@ -41,6 +41,7 @@ from harness.runs.permission import confirm_run
 from harness.runs.plan import plugins
 from harness.runs.setup.recorder import SetupRecorder
 from harness.store.digest import digest
+from harness.store.full_disk import reporting_full_disk
 from harness.store.layout import HISTORY
 from harness.store.load import load_evidence, load_run
 from harness.store.rehearsal import save_rehearsal
@@ -101,7 +102,7 @@ def run_quietly(
     define_functions(run.workload)  # Another run may have used the same names since.
     folder.save_plan(plan, getattr(run.workload, "defines", ()))
     setup = SetupRecorder(plan, folder.path, simulated=run.simulated)
-    try:
+    with reporting_full_disk(folder.path), closing(folder):
         observer(RunStarted(plan, folder.path))
         if plan.runtime == VM:
             from harness.runs.vm.host import conduct_in_vm  # Other runs start sooner without it.
@@ -117,8 +118,6 @@ def run_quietly(
         application = getattr(run.workload, "application", None)
         record = _judge(names, folder, conducted, observer, application)
         save_judgement(folder.path, record.ending, record.results, record.digest)
-    finally:
-        folder.close()
     with_setup = partial(setup.added_to, record)
     return record.extras.attempt(
         "record of the set-up", with_setup, record, budgeted=not run.simulated
@@ -184,7 +183,8 @@ def _conduct(
 
     runtime = prepared.runtime
     try:
-        loop.run(run, runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None)
+        with reporting_full_disk(folder.path):
+            loop.run(run, runtime.new_loop if isinstance(runtime, OwnsEventLoop) else None)
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         done.error = error
     except Exception as error:
