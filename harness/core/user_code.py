@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import ast
 import inspect
 import sys
 import traceback
 from collections.abc import Callable
+from functools import lru_cache
 from pathlib import Path
-from types import CodeType, FrameType
+from types import CodeType, FrameType, ModuleType
 from typing import TypeVar
 
 from harness.core.errors import HarnessError, UsageError
@@ -111,12 +113,38 @@ def is_raised_by_user(error: BaseException) -> bool:
 
 def is_typo(error: BaseException) -> bool:
     """Whether the user's code has a wrong name or signature, which no fault can explain."""
-    is_unknown = type(error) is NameError or isinstance(error, ImportError)
-    is_in_module = isinstance(error, AttributeError) and inspect.ismodule(error.obj)
-    # A constructor may get its arguments from an answer, and an object its attributes.
-    frames = _frames(error)
-    is_of_self = not frames or getattr(error, "obj", error) is frames[0][0].f_locals.get("self")
-    return bool(is_unknown or is_in_module or is_of_self) and is_raised_by_user(error)
+    if not is_raised_by_user(error):
+        return False
+    if not (frames := _frames(error)) or isinstance(error, ImportError):
+        return True
+    modules = {_module(frame) for frame, _ in frames}
+    if isinstance(error, AttributeError) and inspect.ismodule(error.obj):
+        modules.add(error.obj.__name__)
+    elif isinstance(error, AttributeError) and error.obj is frames[0][0].f_locals.get(
+        "self", error
+    ):
+        modules.update(base.__module__ for base in type(error.obj).__mro__)
+    elif not isinstance(error, NameError) or isinstance(error, UnboundLocalError):
+        return False
+    # A fault may have kept the code from setting the name, for example to a connection.
+    return not any(error.name in _assigned(sys.modules[name]) for name in modules & {*sys.modules})
+
+
+@lru_cache(maxsize=64)
+def _assigned(module: ModuleType) -> frozenset[object]:
+    """The attributes and shared variables that a module may set, also through ``setattr``."""
+    try:
+        tree = ast.parse(inspect.getsource(module))
+    except (OSError, TypeError, SyntaxError):
+        return frozenset()
+    found: set[object] = set()
+    for node in ast.walk(tree):
+        match node:
+            case ast.Attribute(attr=name, ctx=ast.Store()) | ast.Constant(value=str(name)):
+                found.add(name)
+            case ast.Global(names=names) | ast.Nonlocal(names=names):
+                found.update(names)
+    return frozenset(found)
 
 
 def with_place(error: BaseException) -> str:

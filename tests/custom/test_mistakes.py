@@ -8,7 +8,7 @@ import pytest
 
 from harness.cli import main
 from harness.core.plugins import PLUGGED
-from harness.core.user_code import Mistake, add_user_module
+from harness.core.user_code import Mistake, add_user_module, is_typo
 from harness.runs.series import job
 from harness.store import load_run
 from harness.target.adapters.custom.client_errors import CLIENT_LOG, ClientErrors
@@ -122,3 +122,27 @@ def test_a_suite_stops_if_its_client_never_succeeds(tmp_path, capsys, size, read
         assert main(["suite", "suite.toml", *WITH_CLIENT, *size]) == code
     assert 1 <= runs.call_count <= 2
     assert error in capsys.readouterr().out
+
+
+class Disconnected:
+    def connect(self):
+        global POOL  # noqa: PLW0603
+        self.connection = POOL = object()
+
+    def own(self):
+        return self.connection
+
+    def shared(self):
+        return POOL
+
+    def misspelt(self):
+        return self.conection  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize("method", ["own", "shared", "misspelt"])
+def test_a_name_that_a_failed_connect_left_unset_is_no_typo(method):
+    add_user_module(__name__)
+    with pytest.raises((AttributeError, NameError)) as raised:
+        getattr(Disconnected(), method)()
+    in_method = raised.value.with_traceback(raised.tb.tb_next)
+    assert is_typo(in_method) is (method == "misspelt")

@@ -30,7 +30,7 @@ def suite_of(*words: dict[str, int], planned: int = 4) -> Suite:
         ({"valid": 3, "unknown": 1}, ("unknown",), 3),
         ({"valid": 3, "environment": 1}, (), 5),
         ({"environment": 3, "invalid": 1}, ("unknown",), 1),
-        ({"valid": 1, "usage": 1}, (), 70),
+        ({"valid": 1, "usage": 1}, (), 2),
         ({"unknown": 4}, (), 4),
         ({}, (), 4),
     ],
