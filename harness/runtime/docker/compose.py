@@ -31,7 +31,7 @@ from harness.core.cluster import ServerSpec
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets
-from harness.runtime.docker.compose_nodes import choose
+from harness.runtime.docker.compose_nodes import choose, is_active
 from harness.runtime.programs import run
 
 File: TypeAlias = dict[str, Any]
@@ -95,8 +95,18 @@ def read(path: str) -> File:
         resolved: File = not_too_deep(yaml.safe_load(ended.stdout))
     except RecursionError:
         raise UsageError(f"{path}: {TOO_DEEP}") from None
+    _drop_inactive_dependencies(resolved.get("services") or {})
     folder = re.sub(r"[^a-z0-9_-]", "", Path(path).resolve().parent.name.lower())
     return {"name": folder.lstrip("-_") or "harness"} | resolved
+
+
+def _drop_inactive_dependencies(services: File) -> None:
+    """Compose starts a service without a dependency that is inactive and not ``required``."""
+    active = {name for name, service in services.items() if is_active(service)}
+    for service in services.values():
+        if isinstance(needed := service.get("depends_on"), Mapping):
+            kept = [name for name in needed if name in active or needed[name].get("required", True)]
+            service["depends_on"] = {name: needed[name] for name in kept}
 
 
 def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:

@@ -87,15 +87,10 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
 
 def _active_part(file: File, nodes: Sequence[str]) -> File:
     active = {name: it for name, it in file["services"].items() if compose_nodes.is_active(it)}
-    for name, service in active.items():
-        if isinstance(needed := service.get("depends_on"), Mapping):
-            kept = [key for key in needed if key in active or needed[key].get("required", True)]
-            active[name] = service | {"depends_on": {key: needed[key] for key in kept}}
-    file = file | {"services": active}
     for name in (*nodes, *(it for one in active for it in compose_data.needs(file, one))):
         if name not in active:
             raise UsageError(f"The profile of service {name} is not active. Set COMPOSE_PROFILES.")
-    return file
+    return file | {"services": active}
 
 
 def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import tarfile
 from tarfile import CHRTYPE, DIRTYPE, LNKTYPE, REGTYPE, SYMTYPE
 
@@ -10,6 +11,7 @@ import pytest
 
 from harness.agent.servers.containers import inside
 from harness.core.errors import UsageError
+from harness.runtime.docker import compose
 from harness.runtime.exported import export, features, images
 
 
@@ -84,10 +86,12 @@ def test_a_refusal_names_the_service_and_the_feature(service, feature):
         features.check(file)
 
 
-def test_only_a_required_dependency_needs_an_active_profile():
+def test_only_a_required_dependency_needs_an_active_profile(monkeypatch):
     def active_part(**options):
         services = {"a": {"depends_on": {"b": options}}, "b": {"profiles": ["debug"]}}
-        return export._active_part({"services": services}, ["a"])["services"]
+        printed = json.dumps({"services": services})
+        monkeypatch.setattr(compose, "command", lambda: ("sh", "-c", 'echo "$0"', printed))
+        return export._active_part(compose.read(__file__), ["a"])["services"]
 
     assert active_part(required=False) == {"a": {"depends_on": {}}}
     with pytest.raises(UsageError, match="COMPOSE_PROFILES"):
