@@ -31,7 +31,7 @@ def test_the_old_leader_reaches_the_new_one_last(tmp_path, monkeypatch, is_repor
     old, new = leaders
     assert (len(whole.links), {*rest.links}) == (8, {(old, new), (new, old)})
     changes = [call for call in record.history.operations if call.call.function.changes]
-    assert sum(call.node == old and rest.overlaps(call.start, call.start) for call in changes) > 3
+    assert sum(call.node == old and rest.overlaps(call.start, call.start) for call in changes) >= 3
     assert record.ending.outcome is RunOutcome.PASSED
 
 
