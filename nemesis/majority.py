@@ -109,16 +109,16 @@ class MajorityFault(KillFault, ABC):
         async def leader_of_all() -> str | None:
             leader = await context.leader(next(times))
             self.voters = await ask_voters(context)
-            if self.voters and len(self.voters) < self.least_voters:
+            if self.voters is not None and len(self.voters) < self.least_voters:
                 return None
             is_taken = await in_state(context, self.order, "stopped") or context.held(DOWN)
             return None if is_taken or context.held(PAUSED) else leader
 
         what = "a leader, and servers without other faults"
-        if self.least_voters > 1:
-            what = f"{self.least_voters} voters, {what}"
         leader = await wait_to_begin(context, what, leader_of_all, LEADER_WAIT_S, 0.1)
         if leader is None:
+            if self.voters is not None and len(self.voters) < self.least_voters:
+                what = f"{self.least_voters} or more voters, but members() named {len(self.voters)}"
             raise EnvironmentFailure(f"it needs {what}")
         for claim in (DOWN, PAUSED):
             context.take(claim, self.order)

@@ -46,9 +46,9 @@ def test_no_further_node_is_damaged_while_one_keeps_its_damage():
 def test_unsynced_holds_a_majority_of_the_voters(voters, held):
     unsynced = UnsyncedFault(how="followers", order=NODES)
     vars(unsynced).update(hold=AsyncMock(), _run=AsyncMock())
-    assert run(unsynced.begin(real(voters))).data["held"] == held
+    assert run(unsynced.begin(real(voters, members=["refused"]))).data["held"] == held
 
 
 def test_a_single_voter_need_not_replicate():
-    with pytest.raises(EnvironmentFailure, match="3 voters"):
+    with pytest.raises(EnvironmentFailure, match="3 or more voters"):
         run(UnreplicatedFault(how="followers", order=NODES).begin(real(("n1",))))
