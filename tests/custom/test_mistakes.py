@@ -9,6 +9,7 @@ import pytest
 from harness.cli import main
 from harness.core.plugins import PLUGGED
 from harness.core.user_code import Mistake, add_user_module, is_typo
+from harness.runs.execute import run_quietly
 from harness.runs.series import job
 from harness.store import load_run
 from harness.target.adapters.custom.client_errors import CLIENT_LOG, ClientErrors
@@ -118,10 +119,13 @@ def test_a_fault_a_follower_or_a_driver_is_no_mistake(tmp_path, method, working,
 def test_a_suite_stops_if_its_client_never_succeeds(tmp_path, capsys, size, read, code, error):
     (tmp_path / "slip.py").write_text(CLIENT.replace("None", read))
     (tmp_path / "suite.toml").write_text('[run]\ntime-limit = 0.5\nworkload = "register"\n')
-    with patch.object(job, "run_quietly", wraps=job.run_quietly) as runs:
+    with patch.object(job, "run_quietly", wraps=run_quietly) as runs:
         assert main(["suite", "suite.toml", *WITH_CLIENT, *size]) == code
     assert 1 <= runs.call_count <= 2
     assert error in capsys.readouterr().out
+
+
+POOL: object
 
 
 class Disconnected:
