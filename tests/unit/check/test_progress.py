@@ -1,5 +1,7 @@
 """Last reads that lack data prove a loss only if they have stopped gaining data."""
 
+from typing import Any
+
 import pytest
 
 from harness.core.operations import (
@@ -54,7 +56,7 @@ def test_a_recorded_set(reads, verdict):
     ],
 )
 def test_the_final_reads_of_transactions(promise, last, verdict):
-    appends = [(("append", "k", element),) for element in (1, 2, 3)]
+    appends: list[Any] = [(("append", "k", element),) for element in (1, 2, 3)]
     rows = [(second, 0, Call("txn", None, steps), steps) for second, steps in enumerate(appends)]
     for second, answer in ((16, (1,)), (30, last)):
         read = Call("txn", None, (("r", "k", None),))
