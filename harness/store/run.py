@@ -27,7 +27,7 @@ from harness.core.events import (
     RunEvent,
     ViolationNoticed,
 )
-from harness.core.files import replace_file as replace_file  # noqa: PLC0414
+from harness.core.files import replace_file
 from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
 from harness.core.public import has_secret

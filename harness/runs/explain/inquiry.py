@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 from harness import reports
 from harness.core.errors import UsageError
 from harness.core.explanation import Explanation, Jump
+from harness.core.files import replace_file
 from harness.core.plan import VM
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -35,7 +36,6 @@ from harness.runtime.sim.tap import Tap
 from harness.store.codec import to_json
 from harness.store.digest import comparable_digest
 from harness.store.layout import EXPLANATION
-from harness.store.run import replace_file
 
 MOMENTS = 20
 SIMULATED_COUNT, REAL_COUNT = 50, 8

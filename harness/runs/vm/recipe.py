@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.core.errors import FormatError, UsageError
+from harness.core.files import replace_file
 from harness.core.plan import RunSpec
 from harness.core.programs import kept
 from harness.core.protocols import ExternalContainers, HasLimits
@@ -27,7 +28,6 @@ from harness.runtime.vm.ram_disk import ram_disk
 from harness.runtime.vm.runtime import VmRuntime
 from harness.store.codec import decode, encode, to_json
 from harness.store.layout import NODES
-from harness.store.run import replace_file
 
 FILE = "vm.json"
 _FOR_PYTHON = ("HOME", "PYTHONPATH", "LD_LIBRARY_PATH", "XDG_CACHE_HOME")
