@@ -65,7 +65,7 @@ class RunSummary:
         coverage: the states that the run reached. Only guided search determines them.
         faults: the nemesis of each fault that took effect.
         operations: the number of successful operations.
-        has_written: whether one of them was a change. Only suites determine it.
+        only_read: whether all of them were reads. Only suites determine it.
     """
 
     spec: RunSpec
@@ -89,7 +89,7 @@ class RunSummary:
     coverage: Coverage | None = None
     faults: tuple[str, ...] = field(default=(), kw_only=True)
     operations: int = field(default=0, kw_only=True)
-    has_written: bool = field(default=False, kw_only=True)
+    only_read: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

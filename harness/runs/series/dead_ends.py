@@ -29,7 +29,8 @@ class DeadEnds:
         was_known = run.spec in self
         if run.exit_code is ExitCode.USAGE:
             self._mistaken.add(replace(run.spec, seed=0))
-        if run.has_written or run.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
+        has_written = run.operations and not run.only_read
+        if has_written or run.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             self._working.add(_client(run.spec))
         elif run.spec.client:
             self._failures[_client(run.spec)] += 2 if run.before else 1

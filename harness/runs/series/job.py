@@ -177,8 +177,8 @@ class SuiteJob(Job):
             return tried
         faults = tuple(it.kind for it in record.faults if it.took_effect.holds)
         successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
-        has_written = not all(map(only_reads, successful))
-        tried = replace(tried, faults=faults, operations=len(successful), has_written=has_written)
+        only_read = all(map(only_reads, successful))
+        tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)
