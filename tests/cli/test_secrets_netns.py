@@ -128,7 +128,7 @@ def test_the_action_shares_no_secret_and_the_run_can_be_repeated(tmp_path: Path)
     [
         ("env DIES=0 DB_PASSWORD=Zq9env", "DB_PASSWORD=Zq9.env"),
         ('"Zq9clientZq9"', '"Zq9clientZq9" + typo'),
-        ("raise harness.Failed(self.echo)", 'typo("Zq9clientZq9")'),
+        ("next(CALLS) % 2", 'typo("Zq9clientZq9")'),
     ],
     ids=["command", "import", "call"],
 )
