@@ -7,6 +7,7 @@ injects its own faults (:mod:`harness.library`). ``harness.check(history, model)
 
 from __future__ import annotations
 
+import os
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -34,6 +35,9 @@ __all__ = [
 ]
 __version__ = "0.1.0"
 
+# A checkout without symbolic links has some packages only at the top of the repository.
+if not os.path.isdir(f"{__path__[0]}/target"):  # noqa: PTH112  # pathlib is slow to import.
+    __path__.append(os.path.dirname(__path__[0]))  # noqa: PTH120
 
 _PLACES = {
     "check": "harness.checker",

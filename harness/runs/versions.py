@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 import hashlib
-import os
 import platform
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
-from pathlib import Path
 
-import harness
 from harness import __version__
+from harness.core.sources import sources
 
 DECISIVE = ("quorum-harness", "code", "python", "msgspec")
 """Versions that can change a simulated run."""
 
-_IGNORED_PACKAGE = "reports"
+_IGNORED_PACKAGE = "harness/reports/"
 """The package that only displays results. :func:`code` ignores it."""
 
 
@@ -53,14 +51,7 @@ def code() -> str:
     The version number is not enough, because the source also changes between releases.
     """
     whole = hashlib.sha256()
-    top = Path(harness.__file__).parent
-    # In a checkout some packages are symbolic links.
-    for folder, folders, names in os.walk(top, followlinks=True):
-        folders[:] = sorted(name for name in folders if name != _IGNORED_PACKAGE)
-        for name in sorted(names):
-            if name.endswith(".py"):
-                path = Path(folder, name)
-                content = path.read_bytes()
-                place = path.relative_to(top).as_posix()
-                whole.update(f"{place} {len(content)}\n".encode() + content)
+    for name, content in sources("harness/").items():
+        if not name.startswith(_IGNORED_PACKAGE):
+            whole.update(f"{name} {len(content)}\n".encode() + content)
     return whole.hexdigest()[:12]

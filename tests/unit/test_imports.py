@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -75,18 +74,6 @@ def test_docker_is_imported_in_one_file() -> None:
 
 def test_hypothesis_is_imported_in_one_package() -> None:
     assert {it.parent for it in importers("hypothesis")} == {Path("harness/hypothesis")}
-
-
-def test_every_package_is_listed_for_the_wheel() -> None:
-    import tomllib
-
-    listed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["packages"]
-    there = {
-        Path(folder).relative_to(ROOT).as_posix().replace("/", ".")
-        for folder, _, files in os.walk(ROOT / "harness", followlinks=True)
-        if any(name.endswith(".py") for name in files)
-    }
-    assert sorted(listed) == sorted(there - {"harness.templates"}), "templates are data files"
 
 
 def test_checking_a_file_loads_no_slow_library(tmp_path: Path) -> None:

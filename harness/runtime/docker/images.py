@@ -13,10 +13,9 @@ import tarfile
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
-import harness
 from harness.core.errors import EnvironmentFailure
+from harness.core.sources import sources
 from harness.runtime.docker import hostbase
 from harness.runtime.docker.engine import Engine, EngineFailure
 from harness.runtime.docker.owner import IMAGE
@@ -79,14 +78,8 @@ def project_files() -> dict[str, bytes]:
     These are the agent and the reference target. The target's adapters are left out, because only
     the harness uses them.
     """
-    top = Path(harness.__file__).parent
-    adapters = top / "target" / "adapters"
-    paths = [
-        top / "__init__.py",
-        *(top / "agent").rglob("*.py"),
-        *(path for path in (top / "target").rglob("*.py") if adapters not in path.parents),
-    ]
-    return {f"harness/{path.relative_to(top).as_posix()}": path.read_bytes() for path in paths}
+    files = sources("harness/__init__.py", "harness/agent/", "harness/target/")
+    return {path: content for path, content in files.items() if "/adapters/" not in path}
 
 
 def name(files: Mapping[str, bytes], kind: str) -> str:

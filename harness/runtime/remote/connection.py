@@ -11,14 +11,14 @@ import io
 import zipfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 from typing import Any, NoReturn
 
 from harness.agent.guest import SILENCE_S
 from harness.core.errors import EnvironmentFailure
+from harness.core.sources import sources
 from harness.core.tasks import shielded
 from harness.runtime.remote.site import Site
-from harness.runtime.transport import ANSWER_S, HARNESS, Agent, RequestFailed, SubprocessTransport
+from harness.runtime.transport import ANSWER_S, Agent, RequestFailed, SubprocessTransport
 
 HEARTBEAT_S = 0.5
 CONNECT_S = 60.0
@@ -47,11 +47,11 @@ sys.exit(main(["guest"] + sys.argv[1:]))
 @functools.cache
 def zipped(package: str) -> bytes:
     """A package of the harness as a zip file from which Python can import it."""
-    packed, top = io.BytesIO(), Path(HARNESS, "harness", package).resolve()
-    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED, strict_timestamps=False) as archive:
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("harness/__init__.py", "")
-        for path in sorted(top.rglob("*.py")):
-            archive.write(path, f"harness/{package}/{path.relative_to(top)}")
+        for path, content in sources(f"harness/{package}/").items():
+            archive.writestr(path, content)
     return packed.getvalue()
 
 
