@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from harness.core.alarm import Alarm
 from harness.core.cluster import Cluster as Nodes
 from harness.core.cluster import Provision
 from harness.core.errors import UsageError, unknown
@@ -20,6 +19,7 @@ from harness.core.protocols import HasLeader, Target
 from harness.engine import start
 from harness.engine.conduct import releasing
 from harness.nemesis.faults import until
+from harness.runs.alarm import Alarm
 from harness.runs.permission import confirm
 from harness.runs.plan.system import System
 from harness.target.adapters.custom.client_node import Node

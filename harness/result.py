@@ -12,10 +12,10 @@ from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
-from harness.core.redaction import Redactor
 from harness.core.run import Ending, RunRecord
 from harness.core.values import Value
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, ExitCode, Verdict, worst
+from harness.privacy.redaction import Redactor
 from harness.reports import final, steps
 from harness.reports.isolation import cycle_graph, examples
 from harness.runs.judge.cause import with_cause

@@ -16,12 +16,12 @@ from functools import partial
 from itertools import cycle
 from typing import Literal
 
+from harness.analysis.quorum_watch import HELD_SYNCS, VOTERS_ASSUMED, QuorumWatch
 from harness.core.cluster import CountsTraffic, HoldsSyncs
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.protocols import Fault, FaultContext, Resolved, Target, Variant
-from harness.core.quorum_watch import HELD_SYNCS, VOTERS_ASSUMED, QuorumWatch
 from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.core.values import Value

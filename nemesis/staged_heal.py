@@ -10,9 +10,9 @@ import asyncio
 from collections import Counter
 from collections.abc import Collection, Mapping
 
+from harness.analysis.reachability import connected
 from harness.core.cluster import CountsTraffic, Link
 from harness.core.protocols import FaultContext
-from harness.core.reachability import connected
 from harness.nemesis.faults import ASK_S, until
 from harness.nemesis.shapes import Cut, around, between
 

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
 from harness.core.cluster import ChangesVersion
 from harness.core.errors import NodeFailure
 from harness.core.faults import Effect, Proof
-from harness.core.last_words import lines_since, log_size, quoted, telling_line
 from harness.core.operators import ChangesCommand, HasUpgrade
 from harness.core.protocols import ExternalContainers, FaultContext, Resolved, Target, Variant
 from harness.core.units import MILLISECOND

@@ -8,8 +8,8 @@ All views show the same :class:`~harness.reports.model.Report`, which :func:`bui
 from pathlib import Path
 
 from harness.core.files import replace_file
-from harness.core.private_files import protect
 from harness.core.run import RunRecord
+from harness.privacy.private_files import protect
 from harness.reports.isolation import SCRIPT_FILE
 from harness.reports.json_output import json_line
 from harness.reports.model import ISSUE_FILE, Report, build

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from harness.core.outcome import RunOutcome
 from harness.core.plan import VM, RunSpec
-from harness.core.public import has_secret
 from harness.core.run import RunRecord
+from harness.privacy.public import has_secret
 from harness.reports.words import clean, folder_command, run_command
 
 

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, TextIO
 from harness.core.events import Checked, FaultChanged, Noted, RunEnded, RunEvent, RunStarted
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Invoke
-from harness.core.public import public, public_record, redactor_for
-from harness.core.redaction import Redactor
 from harness.core.run import RunRecord
+from harness.privacy.public import public, public_record, redactor_for
+from harness.privacy.redaction import Redactor
 from harness.reports import final
 from harness.reports.glyphs import fitting
 from harness.reports.model import Report, build

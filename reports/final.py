@@ -8,12 +8,12 @@ from __future__ import annotations
 import textwrap
 from pathlib import Path
 
-from harness.core.last_words import telling_line
+from harness.analysis.crash_log import telling_line
 from harness.core.outcome import RunOutcome
-from harness.core.public import public, redactor_for
 from harness.core.run import RunRecord
 from harness.core.user_code import TRACEBACK
 from harness.core.verdict import IDLE, Verdict
+from harness.privacy.public import public, redactor_for
 from harness.reports import sequence
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof

@@ -8,9 +8,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from harness.analysis.crash_log import quoted
 from harness.core.effects import Effect
 from harness.core.findings import finding
-from harness.core.last_words import quoted
 from harness.core.plan import FLAGS, VM, Plan
 from harness.core.settings import HIDDEN
 from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source

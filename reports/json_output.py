@@ -12,10 +12,10 @@ from dataclasses import asdict
 
 from harness.core.explanation import Explanation
 from harness.core.extras import NOT_SHOWN
-from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.values import Value, show, thaw
 from harness.core.verdict import Anomaly, CheckResult
+from harness.privacy.public import public_record
 from harness.reports.isolation import Proof
 from harness.reports.model import Counts, report_path
 from harness.reports.words import path_words

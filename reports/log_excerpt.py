@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from itertools import islice
 
-from harness.core.last_words import CRASH, FATAL, quoted, severity
+from harness.analysis.crash_log import CRASH, FATAL, quoted, severity
 from harness.core.run import RunRecord
 from harness.reports.logs import run_time
 from harness.reports.words import counted

@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.analysis.operation_context import circumstances, culprit_of, restarted_by
 from harness.core.causes import TITLES, Cause
-from harness.core.circumstances import circumstances, culprit_of, restarted_by
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
-from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
+from harness.privacy.public import public_record
 from harness.reports.commands import Command, commands_for
 from harness.reports.counterexample import MOST_DRAWN, Counterexample, counterexample_of
 from harness.reports.isolation import Isolation, Proof, isolation_of

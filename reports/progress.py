@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from dataclasses import dataclass, field
 
+from harness.analysis.reachability import cut_off
 from harness.core.events import (
     LOAD,
     Checked,
@@ -20,7 +21,6 @@ from harness.core.faults import FaultRecord
 from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
-from harness.core.reachability import cut_off
 from harness.core.units import SECOND
 from harness.core.verdict import CheckResult
 from harness.reports.figures import quantile

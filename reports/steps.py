@@ -7,11 +7,11 @@ from dataclasses import replace
 from harness.core.faults import FaultRecord
 from harness.core.operations import History, Operation, Outcome
 from harness.core.plan import Plan
-from harness.core.public import public_record
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.values import show
 from harness.core.verdict import ExitCode, Verdict
+from harness.privacy.public import public_record
 from harness.reports.isolation import isolation_of
 from harness.reports.words import (
     clean,

@@ -14,10 +14,10 @@ from harness.core.faults import FaultRecord
 from harness.core.findings import finding
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Option, Plan, RunSpec
-from harness.core.public import public_spec
 from harness.core.run import Noticed
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, CheckResult, Verdict
+from harness.privacy.public import public_spec
 
 _OUTCOMES = {it.word: (it.mark, it.title, it.tone) for it in RunOutcome}
 _OUTCOMES[IDLE] = ("–", "NOTHING TO JUDGE", "warn")

@@ -3,7 +3,7 @@
 The verdict is the same as that of :func:`harness.checker.check` on the history so far. If there is
 a violation, both checks find it in the same key. If the key has several stale reads, the other
 check names the one with the oldest answer. See also
-:class:`~harness.core.text_numbers.EqualNumbers`. A call without a completion counts as an
+:class:`~harness.histories.text_numbers.EqualNumbers`. A call without a completion counts as an
 unanswered operation. A violation is final, because linearizability is prefix-closed (Herlihy & Wing
 1990): if no legal order exists for a prefix of a history, none exists for the whole history.
 
@@ -26,8 +26,8 @@ from harness.checker.search.problem import to_problem
 from harness.core.errors import UsageError
 from harness.core.operations import Event, Invoke, Operation, Outcome, operation
 from harness.core.protocols import Limits
-from harness.core.text_numbers import EqualNumbers
 from harness.core.verdict import Verdict
+from harness.histories.text_numbers import EqualNumbers
 
 MAX_VISITED = 20_000
 """The search of a key stops after this many steps, plus one for each operation.

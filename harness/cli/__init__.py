@@ -22,12 +22,12 @@ from typing import Any
 import click
 
 from harness import __version__
-from harness.cli.output import delivered
 from harness.core.errors import HarnessError
 from harness.core.gc_control import gc_disabled
-from harness.core.redaction import Redactor
 from harness.core.settings import without_secrets_of
 from harness.core.verdict import ExitCode
+from harness.privacy.output import delivered
+from harness.privacy.redaction import Redactor
 
 SHORT_HELP = """\
 harness tests whether a replicated system keeps its promises while faults are injected.

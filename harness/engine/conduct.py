@@ -14,6 +14,8 @@ from itertools import permutations
 from pathlib import Path
 from typing import Protocol
 
+from harness.analysis.replicas import SETTLED_NS
+from harness.analysis.service import services
 from harness.core import findings
 from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections, ServerSpec
 from harness.core.columns import FOREVER
@@ -35,8 +37,6 @@ from harness.core.protocols import (
 )
 from harness.core.reference_counts import NO_SAMPLES
 from harness.core.remote import CanBeLost
-from harness.core.replicas import SETTLED_NS
-from harness.core.service import services
 from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import shielded, task_group
 from harness.core.transactions import TXN
@@ -50,6 +50,7 @@ from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.last_writes import LastWrites, Overwrites
 from harness.engine.outages import Outages
+from harness.engine.overload import Starvation
 from harness.engine.process_watch import ProcessWatch
 from harness.engine.recovery import (
     WATCH_PERIOD_S,
@@ -64,7 +65,6 @@ from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
 from harness.engine.settings import ask_settings
-from harness.engine.starvation import Starvation
 from harness.engine.style import REAL, SIMULATED, Style
 from harness.engine.wrong_ports import await_ready
 

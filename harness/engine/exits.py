@@ -10,10 +10,10 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
+from harness.analysis.crash_log import crash_line, is_by_design, lines_since, quoted, telling_line
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.effects import Effect
-from harness.core.last_words import crash_line, is_by_design, lines_since, quoted, telling_line
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER

@@ -11,11 +11,11 @@ from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from dataclasses import dataclass, replace
 from typing import Any
 
+from harness.analysis.reachability import spared_majority
 from harness.core.faults import FaultRecord, FaultStep
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
 from harness.core.plan import Plan, RunSpec
-from harness.core.reachability import spared_majority
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.engine.journal import Journal
 

@@ -12,11 +12,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count, groupby
 
+from harness.analysis.replicas import final_differences
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
 from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
-from harness.core.replicas import final_differences
 from harness.core.steps import only_reads
 from harness.core.units import SECOND
 from harness.engine.catch_up import catch_up

@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
+from harness.analysis.reachability import spared_majority
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
-from harness.core.reachability import spared_majority
 from harness.core.units import SECOND
 from harness.engine.clients import POLL_S, Worker
 from harness.engine.injection import Injector

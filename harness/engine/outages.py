@@ -6,17 +6,17 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from harness.analysis.service import Outage, Service, called_node
 from harness.core import findings
 from harness.core.columns import FOREVER
 from harness.core.faults import FaultRecord
 from harness.core.operations import OR_PEER, Outcome
 from harness.core.plan import Plan
-from harness.core.service import Outage, Service, called_node
 from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
-from harness.engine.starvation import OVERLOADED, Starvation
+from harness.engine.overload import OVERLOADED, Starvation
 
 OUTAGES = "outages"
 NOTABLE_NS = SECOND

@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from harness.analysis.crash_log import log_size
 from harness.core.cluster import Cluster, ProcessState
 from harness.core.errors import HarnessError
-from harness.core.last_words import log_size
 from harness.core.tasks import shielded
 from harness.engine.exits import Exits
 from harness.engine.views import view_of

@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 
+from harness.analysis.crash_log import lines_since, quoted, telling_line
 from harness.core import findings
 from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
 from harness.core.faults import Effect, FaultRecord
-from harness.core.last_words import lines_since, quoted, telling_line
 from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, Verdict

@@ -12,22 +12,22 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import cycle
 
+from harness.analysis.service import LEAST_CALLS, Service, services
 from harness.core import findings
 from harness.core.cluster import Supervised
 from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import Workload
 from harness.core.run import RunRecord
-from harness.core.service import LEAST_CALLS, Service, services
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.clients import MakeClient, perform
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.outages import OUTAGES
+from harness.engine.overload import Starvation
 from harness.engine.recovery import LIVENESS
 from harness.engine.scripts import Scripted
-from harness.engine.starvation import Starvation
 
 FIRST_PROCESS = 2 * FIRST_FINAL
 PAUSE_S = 0.2

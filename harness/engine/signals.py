@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from harness.core.last_words import NEAR, fatal_line
+from harness.analysis.crash_log import NEAR, fatal_line
 
 ABORT = "SIGABRT"
 SIGNALS = {4: "SIGILL", 5: "SIGTRAP", 6: ABORT, 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}

@@ -16,7 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeAlias
 
-from harness.core.delta_debugging import try_parts
+from harness.analysis.delta_debugging import try_parts
 from harness.core.operations import Operation, Outcome
 from harness.core.run import RunRecord
 from harness.engine import PreparedRun

@@ -16,8 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from harness import reports
-from harness.checker.invariants.checks import unplanned
-from harness.core.alarm import Alarm
+from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
 from harness.core.errors import UsageError
 from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
@@ -30,6 +29,7 @@ from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
 from harness.reports.console import Console
 from harness.reports.words import folder_command
+from harness.runs.alarm import Alarm
 from harness.runs.homes import tidy_homes
 from harness.runs.interruptible import Interruptible
 from harness.runs.judge.cause import with_cause

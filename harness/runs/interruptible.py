@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from harness.core.alarm import Alarm
+from harness.runs.alarm import Alarm
 
 STOP_POLL_S = 0.1
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from harness.core.plan import RunSpec
-from harness.core.public import public_spec
+from harness.privacy.public import public_spec
 from harness.store.codec import parse
 from harness.suites.campaign import Combination, Example, Failure, Share
 from harness.suites.grouping import Group, Signs, group

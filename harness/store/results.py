@@ -26,9 +26,9 @@ from pathlib import Path
 from harness.core.errors import EnvironmentFailure, FormatError, UsageError
 from harness.core.files import PRIVATE, replace_file
 from harness.core.plan import RunSpec
-from harness.core.public import has_secret, public, public_spec, redactor_for
 from harness.core.settings import HIDDEN
 from harness.core.stored_formats import STORED
+from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.codec import to_json
 from harness.store.failures import RUNS, failures, has_old_secrets, spec_of, tested_of
 from harness.suites.campaign import Combination, Covered, Example, RunSummary, Suite

@@ -30,11 +30,11 @@ from harness.core.events import (
 from harness.core.files import replace_file
 from harness.core.operations import Complete, Function, Invoke
 from harness.core.plan import Plan, RunSpec
-from harness.core.public import has_secret
 from harness.core.run import Ending
 from harness.core.stored_formats import STORED
 from harness.core.verdict import CheckResult
 from harness.histories.jsonl import Header, HistoryWriter
+from harness.privacy.public import has_secret
 from harness.store.codec import to_json
 from harness.store.layout import (
     FAULTS,

@@ -9,9 +9,9 @@ import pytest
 
 import harness
 from benchmarks.blind_client import Store
+from harness.analysis.quorum_watch import watches
 from harness.core import findings
 from harness.core.outcome import RunOutcome
-from harness.core.quorum_watch import watches
 from harness.core.run import RunRecord
 from harness.store.load import load_run
 from tests.cli.commands import need

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import harness
+from harness.analysis.reachability import spared_majority
 from harness.core.operations import Outcome
-from harness.core.reachability import spared_majority
 from tests import services
 from tests.cli.commands import need
 

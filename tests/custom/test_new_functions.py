@@ -12,13 +12,13 @@ from unittest.mock import patch
 
 import pytest
 
+from harness.analysis.service import kind_of
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.models import registry
 from harness.core import findings, operations
 from harness.core.errors import UsageError
 from harness.core.operations import BUILT_IN, MISMATCH, Call, Function, Outcome, function
 from harness.core.plugins import PLUGGED
-from harness.core.service import kind_of
 from harness.store import load_run
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.definitions import define_functions

@@ -13,7 +13,7 @@ from harness.core.units import MILLISECOND
 from tests.datadriven.chaos import Chaos
 from tests.datadriven.world import Breach
 from tests.property.test_raft import drawn
-from tests.unit.check.diagnoses import diagnosed, lines_of
+from tests.unit.check.raft.diagnoses import diagnosed, lines_of
 
 ERROR_NS = 20 * MILLISECOND
 

@@ -17,7 +17,7 @@ from harness.histories.syntax import edn
 from tests.property.samples import register_events
 from tests.property.test_dialects import DIALECTS, Dialect, write_events
 from tests.property.test_formats_damage import damage
-from tests.unit.store.kinds import KINDS, ops
+from tests.unit.histories.kinds import KINDS, ops
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.invariants.checks import INVARIANTS
+from harness.checker.raft.invariants.checks import INVARIANTS
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import CheckResult, Verdict

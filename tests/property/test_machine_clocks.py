@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.checker.invariants.checks import INVARIANTS
+from harness.checker.raft.invariants.checks import INVARIANTS
 from harness.core.machine_clocks import (
     MAX_DRIFT,
     READINGS,
@@ -36,8 +36,18 @@ from harness.store import load_evidence, load_run
 from tests.datadriven.chaos import Chaos
 from tests.property.test_invariants import Recording
 from tests.property.test_raft import drawn
-from tests.unit.check.lines import BOOTS, GOOD, NODES, Line, boot, commit, durable, role, without
 from tests.unit.check.make import write_traces
+from tests.unit.check.raft.lines import (
+    BOOTS,
+    GOOD,
+    NODES,
+    Line,
+    boot,
+    commit,
+    durable,
+    role,
+    without,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from harness.checker.causes.likely import likely_cause
-from harness.checker.diagnosis.diagnose import first_breach
+from harness.checker.raft.rules.diagnose import first_breach
 from harness.core import causes as ids
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from harness.checker.checks.healthy_majority import windows
+from harness.analysis.reachability import cut_links
+from harness.checker.anomalies.healthy_majority import windows
 from harness.core.effects import DATA_LOSS
 from harness.core.faults import Effect
 from harness.core.plan import RunSpec
-from harness.core.reachability import cut_links
 from harness.core.run import RunRecord
 from harness.core.verdict import Verdict
 from harness.nemesis.kill import Kill

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import interleavings
-from harness.checker.diagnosis.diagnose import first_breach
+from harness.checker.raft.rules.diagnose import first_breach
 from harness.core.cluster import LinkBehaviour
 from harness.core.plan import RunSpec
 from harness.core.protocols import LogStatus

@@ -13,8 +13,8 @@ import pytest
 
 import harness
 from harness.checker.causes.likely import likely_cause
-from harness.checker.diagnosis.cluster import Cluster
-from harness.checker.invariants.checks import INVARIANTS
+from harness.checker.raft.invariants.checks import INVARIANTS
+from harness.checker.raft.rules.cluster import Cluster
 from harness.core import causes, extras, findings
 from harness.core.protocols import Limits
 from harness.core.verdict import Anomaly, Verdict
@@ -22,8 +22,8 @@ from harness.runs.judge.cause import with_cause
 from harness.runs.search.coverage import coverage
 from harness.store import load_evidence, load_run
 from tests.property.test_diagnosis import traces
-from tests.unit.check.diagnoses import run_of
-from tests.unit.check.lines import GOOD, judged
+from tests.unit.check.raft.diagnoses import run_of
+from tests.unit.check.raft.lines import GOOD, judged
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.core.redaction import Redactor
+from harness.privacy.redaction import Redactor
 
 CONFIGURATION = (
     "db --password § --port 1",

@@ -11,6 +11,7 @@ import inspect
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from harness.analysis.delta_debugging import minimize
 from harness.checker.application.keys import (
     before,
     brief,
@@ -30,7 +31,6 @@ from harness.core.application import (
     raised,
     wanted,
 )
-from harness.core.delta_debugging import minimize
 from harness.core.errors import UsageError
 from harness.core.findings import BROKEN_INVARIANT
 from harness.core.operations import Operation, Outcome

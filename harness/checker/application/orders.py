@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
+from harness.analysis.delta_debugging import minimize
 from harness.checker.anomalies.results import SHOWN, counted
 from harness.checker.application.keys import (
     before,
@@ -23,7 +24,6 @@ from harness.checker.objects import Judged, judge
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.application import MODEL
-from harness.core.delta_debugging import minimize
 from harness.core.findings import UNLIKE_THE_MODEL
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from harness.analysis.operation_context import in_traces
 from harness.checker.causes import losses, old_data, races, requests, servers, watches
 from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
 from harness.core.causes import Cause
-from harness.core.circumstances import in_traces
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, Verdict, gravest
@@ -82,7 +82,7 @@ def _first_breach(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     """Rule: the traces show the step at which a node first broke a rule of Raft or of storage."""
     if not record.traces:
         return None
-    from harness.checker.diagnosis.diagnose import diagnose  # `harness check` starts sooner
+    from harness.checker.raft.rules.diagnose import diagnose  # `harness check` starts sooner
 
     if (cause := diagnose(record, anomaly)) is None:
         return None

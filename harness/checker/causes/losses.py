@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.analysis.operation_context import (
+    acknowledged_changes,
+    end_of,
+    how_ended,
+    leaders_at,
+)
+from harness.analysis.quorum_watch import HELD_SYNCS, watches
+from harness.analysis.reachability import isolations
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.durability import crashes_that_lost_data, only_leader
 from harness.checker.checks.endings import losses_of_run
 from harness.checker.checks.without_quorum import MARGIN_NS
 from harness.core import causes
 from harness.core.causes import Cause
-from harness.core.circumstances import (
-    acknowledged_changes,
-    end_of,
-    how_ended,
-    leaders_at,
-)
 from harness.core.columns import having
 from harness.core.faults import Effect, FaultRecord
 from harness.core.findings import Severity, finding
 from harness.core.operations import OR_PEER, Operation
-from harness.core.quorum_watch import HELD_SYNCS, watches
-from harness.core.reachability import isolations
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly

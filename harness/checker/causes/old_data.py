@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from harness.checker.anomalies.results import listed
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.circumstances import (
+from harness.analysis.operation_context import (
     STALLS,
     circumstances,
     culprit_of,
@@ -16,8 +13,11 @@ from harness.core.circumstances import (
     role_at,
     shows_data,
 )
+from harness.analysis.reachability import separates
+from harness.checker.anomalies.results import listed
+from harness.core import causes, findings
+from harness.core.causes import Cause
 from harness.core.operations import Operation
-from harness.core.reachability import separates
 from harness.core.run import RoleSpan, RunRecord
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import Anomaly, gravity

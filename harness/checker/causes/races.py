@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from itertools import combinations
 
+from harness.analysis.operation_context import named_by
 from harness.core.causes import Cause
-from harness.core.circumstances import named_by
 from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.isolation import SERIALIZABLE
 from harness.core.run import RunRecord

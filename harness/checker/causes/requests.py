@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from math import inf
 
+from harness.analysis.operation_context import (
+    acknowledged_changes,
+    named_by,
+    role_at,
+)
 from harness.checker.anomalies.results import listed
 from harness.checker.causes.losses import (
     ACCIDENT,
@@ -11,11 +16,6 @@ from harness.checker.causes.losses import (
 from harness.checker.checks.locks import LeaseCheck
 from harness.core import causes, findings
 from harness.core.causes import Cause
-from harness.core.circumstances import (
-    acknowledged_changes,
-    named_by,
-    role_at,
-)
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.run import RunRecord

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import re
 
-from harness.checker.anomalies.results import listed
-from harness.checker.causes.durability import DAMAGE, crashes_of_all
-from harness.core import causes, findings
-from harness.core.causes import Cause
-from harness.core.circumstances import (
+from harness.analysis.crash_log import fatal_line, quoted
+from harness.analysis.operation_context import (
     STALLS,
     cut_off_since,
     named_by,
 )
+from harness.checker.anomalies.results import listed
+from harness.checker.causes.durability import DAMAGE, crashes_of_all
+from harness.core import causes, findings
+from harness.core.causes import Cause
 from harness.core.faults import Effect, FaultRecord
-from harness.core.last_words import fatal_line, quoted
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly

@@ -9,9 +9,9 @@ import itertools
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.checker.anomalies.healthy_majority import Window, windows
 from harness.checker.anomalies.results import counted, listed, result_of
 from harness.checker.checks.catching_up import CatchingUp
-from harness.checker.checks.healthy_majority import Window, windows
 from harness.core import findings
 from harness.core.columns import between, of_form
 from harness.core.faults import Effect

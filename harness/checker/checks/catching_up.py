@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
 
-from harness.checker.checks.healthy_majority import Window
+from harness.checker.anomalies.healthy_majority import Window
 from harness.core.protocols import Evidence
 from harness.core.units import MILLISECOND
 from harness.traces.reader import TraceDamage, merged

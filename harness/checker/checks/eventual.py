@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
+from harness.analysis.replicas import SETTLED_NS, Copy, copies, difference_words, differences
 from harness.checker.anomalies import writes
 from harness.checker.anomalies.losses import as_final
 from harness.checker.anomalies.progress import unless_catching_up
@@ -23,7 +24,6 @@ from harness.core.errors import UsageError
 from harness.core.isolation import describe_level
 from harness.core.operations import OR_PEER, PLAIN_READS, Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
-from harness.core.replicas import SETTLED_NS, Copy, copies, difference_words, differences
 from harness.core.units import show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import EVENTUAL, Anomaly, CheckResult

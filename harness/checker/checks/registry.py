@@ -25,8 +25,8 @@ from harness.checker.checks.sets import SetCheck
 from harness.checker.checks.unique_ids import UniqueIdsCheck
 from harness.checker.checks.watches import WatchCheck
 from harness.checker.checks.without_quorum import QuorumCheck
-from harness.checker.invariants.checks import INVARIANTS
 from harness.checker.logs.check import LogCheck
+from harness.checker.raft.invariants.checks import INVARIANTS
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import ISOLATION_LEVELS, STRICT_SERIALIZABLE
 from harness.core.operations import History

@@ -9,11 +9,11 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from contextlib import suppress
 
+from harness.analysis.delta_debugging import minimize
 from harness.checker.explain.contradictions import fewest_above, in_collection, in_other
 from harness.checker.model import Model
 from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.delta_debugging import minimize
 from harness.core.operations import Operation
 from harness.core.values import Value
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from harness.analysis.service import LEAST_CALLS
 from harness.checker.anomalies.losses import Loss
 from harness.checker.anomalies.results import SHOWN, counted, result_of
 from harness.checker.logs import groups, sends
@@ -20,7 +21,6 @@ from harness.core.faults import FaultRecord
 from harness.core.gc_control import gc_disabled
 from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.service import LEAST_CALLS
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 BLOCKED = (

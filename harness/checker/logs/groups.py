@@ -8,11 +8,11 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import cast
 
+from harness.analysis.replicas import SETTLED_NS
 from harness.checker.logs.facts import Flaw, Log
 from harness.checker.logs.polls import LEAST_POLLS
 from harness.core import findings, logs
 from harness.core.operations import Operation, Outcome
-from harness.core.replicas import SETTLED_NS
 from harness.core.units import SECOND, show_ms
 
 ONLY_LATE = f"This is a violation only after {SETTLED_NS // SECOND} s of answered final reads"

@@ -19,11 +19,11 @@ from math import inf
 from operator import itemgetter
 from typing import NamedTuple
 
+from harness.analysis.replicas import SETTLED_NS
+from harness.analysis.service import called_node
 from harness.checker.logs.facts import Facts, Flaw, Log, Poll, Records
 from harness.core import findings, logs
 from harness.core.operations import Operation, Outcome
-from harness.core.replicas import SETTLED_NS
-from harness.core.service import called_node
 from harness.core.units import SECOND
 from harness.core.values import Value
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
+from harness.analysis.delta_debugging import minimize
 from harness.checker.search.limits import Budget, LimitReached
 from harness.checker.transactions.analysis import Analyser, Violation
 from harness.checker.transactions.facts import Facts
@@ -24,7 +25,6 @@ from harness.checker.transactions.steps import (
     with_steps,
 )
 from harness.core import findings
-from harness.core.delta_debugging import minimize
 from harness.core.isolation import SESSION, SNAPSHOT_ISOLATION
 from harness.core.operations import History, Operation
 from harness.core.transactions import CLOSED_PREDICATE, LIST_APPEND, READ, SELECT, Step

@@ -8,12 +8,12 @@ from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 
+from harness.analysis.replicas import SETTLED_NS
 from harness.checker.watches.findings import caller
 from harness.checker.watches.key_history import end_of
 from harness.core.columns import FOREVER
 from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import OR_PEER, Operation, Outcome
-from harness.core.replicas import SETTLED_NS
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, show
 from harness.core.watches import LISTEN, WATCH

@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import count
 from operator import attrgetter
 
-from harness.core.circumstances import end_of
+from harness.analysis.operation_context import end_of
 from harness.core.columns import by_key
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.values import Value

@@ -14,10 +14,10 @@ from itertools import pairwise
 
 from harness.core.columns import by_key, of_form
 from harness.core.operations import MISMATCH, Operation, Outcome
-from harness.core.text_numbers import converted
 from harness.core.values import Record, Value
 from harness.histories.guesses.outcomes import unanswered
 from harness.histories.reading import Assumption, Reading
+from harness.histories.text_numbers import converted
 
 _FIELD = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
 """Matches the name of a field with a fencing token."""

@@ -1,4 +1,4 @@
-"""Whether ``5`` and ``"5"`` are the same value (see :mod:`harness.core.text_numbers`)."""
+"""Whether ``5`` and ``"5"`` are the same value (see :mod:`harness.histories.text_numbers`)."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from dataclasses import replace
 from harness.core.columns import distinct, samples
 from harness.core.operations import ANSWERED, Call, Operation
 from harness.core.steps import READING, as_steps
-from harness.core.text_numbers import Notation, converted, notation, with_notation
 from harness.core.transactions import READ, SELECT
 from harness.core.values import Value
 from harness.histories.reading import Assumption, Reading
+from harness.histories.text_numbers import Notation, converted, notation, with_notation
 
 EQUAL = Assumption(
     "text-numbers",

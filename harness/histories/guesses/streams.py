@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 from harness.core import logs
 from harness.core.operations import History, Operation
-from harness.core.text_numbers import converted, notation
 from harness.core.values import Value, show
 from harness.core.watches import LISTEN, WATCH
 from harness.histories.guesses.numbers import EQUAL
 from harness.histories.guesses.spellings import decodings
 from harness.histories.reading import Assumption, Reading
+from harness.histories.text_numbers import converted, notation
 
 _WRITING = (logs.SEND, "write", "delete")
 _WITH_POSITIONS = (logs.POLL, logs.CONSUME, WATCH.name)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NoReturn, TypeAlias
 
 from harness.core.errors import EnvironmentFailure
-from harness.core.signals import delayed
+from harness.runs.signals import delayed
 
 Work: TypeAlias = Callable[[Callable[[Any], None]], None]
 """A function that runs in a worker. Its argument sends a result to the parent."""

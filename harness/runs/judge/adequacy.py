@@ -10,12 +10,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
+from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.results import counted
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
 from harness.core.faults import Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
-from harness.core.reachability import cut_links
 from harness.core.run import Adequacy, RunRecord
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN

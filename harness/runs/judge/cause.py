@@ -6,9 +6,9 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.checker.causes.likely import likely_cause
-from harness.core.public import public, redactor_for
 from harness.core.run import RunRecord
 from harness.core.verdict import gravest
+from harness.privacy.public import public, redactor_for
 
 
 def with_cause(record: RunRecord, *, store: bool = False) -> RunRecord:

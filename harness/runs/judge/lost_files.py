@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from math import inf
 
+from harness.analysis.operation_context import STALLS, end_of, named_by, shows_data
 from harness.checker.explain.disk_faults import accepted_damage
 from harness.core import findings
-from harness.core.circumstances import STALLS, end_of, named_by, shows_data
 from harness.core.columns import FOREVER
 from harness.core.faults import Effect
 from harness.core.operations import Outcome

@@ -17,7 +17,6 @@ from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.core.alarm import Alarm
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import HarnessError
 from harness.core.run import RunRecord
@@ -27,6 +26,7 @@ from harness.engine.conduct import in_control, releasing, start, stop_servers
 from harness.reports.isolation import Proof, isolation_of
 from harness.reports.script import playable
 from harness.reports.statements import bystanders, what_ran
+from harness.runs.alarm import Alarm
 from harness.runs.interruptible import Interruptible
 from harness.runs.plan.prepare import SystemRun
 from harness.runs.plan.system import System

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from harness.analysis.crash_log import panics
+from harness.analysis.quorum_watch import watch_words
+from harness.analysis.replicas import difference_words, final_differences
 from harness.core import findings
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.isolation import READ_COMMITTED, REPEATABLE_READ, SNAPSHOT_ISOLATION
-from harness.core.last_words import panics
 from harness.core.operations import Outcome
-from harness.core.quorum_watch import watch_words
-from harness.core.replicas import difference_words, final_differences
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, CheckResult, Verdict, gravest

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
-from harness.checker.invariants.checks import unplanned
 from harness.checker.models.registry import parse_model
+from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
 from harness.core.errors import UsageError
 from harness.core.outcome import RunOutcome

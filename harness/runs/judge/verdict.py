@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from harness.analysis.replicas import SETTLED_NS, copies, difference_words, differences
 from harness.checker.anomalies.results import counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline
@@ -20,7 +21,6 @@ from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
-from harness.core.replicas import SETTLED_NS, copies, difference_words, differences
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
     LEVELS,

@@ -19,9 +19,9 @@ from string import Template
 
 from harness.core.files import is_private
 from harness.core.plan import RunSpec
-from harness.core.public import redactor_for
-from harness.core.redaction import NAME, PLAIN, REMEMBERED, Redactor
 from harness.core.setup import CLIENT, SERVER, Source
+from harness.privacy.public import redactor_for
+from harness.privacy.redaction import NAME, PLAIN, REMEMBERED, Redactor
 from harness.reports.words import clean, path_words
 from harness.runs.plan.plugins import CLIENT_CLASSES
 

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.core.circumstances import restarted_by
+from harness.analysis.operation_context import restarted_by
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND

@@ -13,10 +13,10 @@ from tempfile import mkdtemp
 from harness import reports
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
-from harness.engine.shrinking import Failure
 from harness.reports import steps
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.plugins import variant_of
+from harness.runs.search.shrinking import Failure
 from harness.store import load_run
 from harness.store.run import RunFolder
 

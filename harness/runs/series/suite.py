@@ -14,10 +14,10 @@ from typing import Protocol
 from harness import reports
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
-from harness.core.public import public, redactor_for
 from harness.core.remote import OnOtherMachines
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode, worst_exit
+from harness.privacy.public import public, redactor_for
 from harness.reports.words import outcome
 from harness.runs.permission import confirm, scope
 from harness.runs.plan.config import combinations

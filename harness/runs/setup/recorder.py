@@ -10,12 +10,12 @@ from pathlib import Path
 
 from harness.core.events import LoadBegan, RunEvent
 from harness.core.plan import VM, Plan
-from harness.core.private_files import protect
-from harness.core.public import public
-from harness.core.redaction import REMEMBERED, Redactor
 from harness.core.run import RunRecord
 from harness.core.setup import CLIENT, Setup
 from harness.core.verdict import ExitCode
+from harness.privacy.private_files import protect
+from harness.privacy.public import public
+from harness.privacy.redaction import REMEMBERED, Redactor
 from harness.runs.plan.user_files import learn_secrets
 from harness.runs.setup import packages
 from harness.store.layout import LOG, NODES

@@ -46,7 +46,7 @@ enum Type {
     Int,
     Float,
     EmptyText,
-    /// A text such as `"12"` (`harness.core.text_numbers`).
+    /// A text such as `"12"` (`harness.histories.text_numbers`).
     NumberText,
     Text,
     Unusual,
@@ -395,7 +395,7 @@ fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
-/// Whether a text is a number for `harness.core.text_numbers`.
+/// Whether a text is a number for `harness.histories.text_numbers`.
 fn is_number(text: &[u8]) -> bool {
     let digits =
         |it: &[u8], most| (1..=most).contains(&it.len()) && it.iter().all(u8::is_ascii_digit);

@@ -15,8 +15,8 @@ import re
 from contextlib import suppress
 from typing import Any
 
+from harness.analysis.crash_log import quoted, telling_line
 from harness.core.cluster import Cluster
-from harness.core.last_words import quoted, telling_line
 from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.steps import only_reads

@@ -17,8 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from harness.analysis.crash_log import quoted
 from harness.core.errors import UsageError
-from harness.core.last_words import quoted
 from harness.core.operations import Call
 from harness.core.user_code import Mistake
 from harness.core.values import thaw

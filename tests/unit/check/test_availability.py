@@ -16,8 +16,8 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Verdict
-from tests.unit.check.lines import durable
 from tests.unit.check.make import write_traces
+from tests.unit.check.raft.lines import durable
 
 NODES = ("n1", "n2", "n3")
 PROOF = Proof(True, "")

@@ -10,17 +10,17 @@ from dataclasses import replace
 
 import pytest
 
-from harness.checker.causes.likely import likely_cause
-from harness.checker.causes.losses import acknowledged_while_cut_off
-from harness.checker.checks.registry import CHECKERS
-from harness.core import causes as ids
-from harness.core.circumstances import (
+from harness.analysis.operation_context import (
     circumstances,
     culprit_of,
     cut_off_since,
     leaders_at,
     role_at,
 )
+from harness.checker.causes.likely import likely_cause
+from harness.checker.causes.losses import acknowledged_while_cut_off
+from harness.checker.checks.registry import CHECKERS
+from harness.core import causes as ids
 from harness.core.faults import FaultRecord
 from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from harness.checker.checks.healthy_majority import windows
+from harness.analysis.reachability import isolations, separates
+from harness.checker.anomalies.healthy_majority import windows
 from harness.core.faults import Proof
-from harness.core.reachability import isolations, separates
 from harness.core.units import SECOND
 from harness.core.values import freeze
 from tests.unit.check.test_availability import NODES, fault

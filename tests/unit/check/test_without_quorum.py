@@ -6,11 +6,11 @@ from collections.abc import Mapping
 
 import pytest
 
+from harness.analysis.reachability import isolations
 from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.faults import FaultRecord, Proof
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.reachability import isolations
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import CheckResult, Verdict

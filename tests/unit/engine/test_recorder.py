@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from harness.checker.checks.healthy_majority import windows
+from harness.checker.anomalies.healthy_majority import windows
 from harness.core.cluster import PowerControl
 from harness.core.effects import EffectLog
 from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, FaultStep, Proof

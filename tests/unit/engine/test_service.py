@@ -21,7 +21,8 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
-from harness.engine import PreparedRun, conduct, starvation
+from harness.engine import PreparedRun, conduct
+from harness.engine import overload as starvation
 from harness.engine.serves_again import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins

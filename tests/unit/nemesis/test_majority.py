@@ -8,11 +8,11 @@ from itertools import count
 
 import pytest
 
+from harness.analysis.quorum_watch import watch_words
 from harness.core import operations
 from harness.core.faults import FaultRecord, FaultSpec, Proof
 from harness.core.observations import Observations
 from harness.core.operations import Call, Completion, Outcome
-from harness.core.quorum_watch import watch_words
 from harness.engine.journal import Journal
 from harness.nemesis.majority import Unreplicated
 from tests.fakes import FakeCluster, context, run

@@ -1,0 +1,136 @@
+"""What a run recorded about an operation: the node that answered, its role and the faults."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.analysis.reachability import isolations
+from harness.core import findings
+from harness.core.columns import having, of_form
+from harness.core.faults import Effect, FaultRecord
+from harness.core.operations import Operation, Outcome
+from harness.core.run import RoleSpan, RunRecord
+from harness.core.units import show_ms
+from harness.core.verdict import Anomaly
+
+STALLS = (findings.NO_SERVICE, findings.NO_SERVICE_AT_A_NODE, findings.NO_PROGRESS_AFTER_THE_HEAL)
+"""The findings about calls that were not served."""
+
+
+def how_ended(fault: FaultRecord) -> str:
+    """How a fault ended servers, for a sentence such as "n1 was killed"."""
+    if fault.spans(Effect.POWER_LOST):
+        return "powered off"
+    return "shut down" if fault.spans(Effect.SHUT_DOWN) else "killed"
+
+
+def restarted_by(record: RunRecord, fault: FaultRecord) -> tuple[str, ...]:
+    """The nodes of a fault whose servers were down at some time during it."""
+    since, until = fault.asked_ns, fault.ended_ns or record.duration_ns
+    roles = (it for it in record.roles if it.start <= until and since < it.end)
+    down = {*fault.nodes_with(Effect.DOWN), *(it.node for it in roles if it.role == "down")}
+    maybe = fault.nodes_with(Effect.DOWN, Effect.RESTARTED, Effect.DISK_EMPTIED)
+    return tuple(node for node in maybe if node in down)
+
+
+def circumstances(record: RunRecord, culprit: Operation | None) -> tuple[str, ...]:
+    """Says which node answered an operation, in which role, and whether it was cut off.
+
+    Empty if it is unknown which node answered.
+    """
+    if culprit is None or culprit.node is None:
+        return ()
+    node, at_ns = culprit.node, end_of(culprit)
+    since, role = cut_off_since(record, node, at_ns), role_at(record, node, at_ns)
+    # Nothing is known about roles if the client cannot ask for the leader.
+    known = any(it.term or it.role == "leader" for it in record.roles)
+    facts = [_role_words(record, role, at_ns)] if role and known else []
+    if since is not None:
+        facts.insert(0, f"had been cut off from the majority for {show_ms(at_ns - since)}")
+    which = f", which {' and '.join(facts)}" if facts else ""
+    sentences = [f"The answer came from {node}{which}."]
+    began = [fault.began_ns for fault in record.faults if fault.began_ns is not None]
+    if record.plan and record.plan.schedule and at_ns < min(began, default=at_ns + 1):
+        sentences.append("No fault had begun yet.")
+    return tuple(sentences)
+
+
+def _role_words(record: RunRecord, role: RoleSpan, at_ns: int) -> str:
+    """Describes a role: ``was still leader of term 3, while n4 was leader of term 4``."""
+    # Systems that report only who is leader have no terms.
+    term = f" of term {role.term}" if role.term else ""
+    if role.role != "leader":
+        return f"was a {role.role}{term}" if term else "was not the leader"
+    others = [span for span in leaders_at(record, at_ns) if span.node != role.node]
+    other = max(others, key=lambda span: span.term, default=role)
+    if other.term == role.term:
+        return f"was the leader{term}"
+    own, its = ("still ", "") if other.term > role.term else ("", "still ")
+    return f"was {own}leader{term}, while {other.node} was {its}leader of term {other.term}"
+
+
+def culprit_of(record: RunRecord, anomaly: Anomaly) -> Operation | None:
+    """The operation that violates a promise.
+
+    None if the anomaly is about the states of nodes, not about an operation.
+    """
+    if anomaly.culprit is None or anomaly.moments:
+        return None
+    return next(iter(having(record.history.operations, "index", [anomaly.culprit])), None)
+
+
+def role_at(record: RunRecord, node: str, at_ns: int) -> RoleSpan | None:
+    """The role that the node reported at this time."""
+    return next(
+        (span for span in record.roles if span.node == node and span.start <= at_ns < span.end),
+        None,
+    )
+
+
+def leaders_at(record: RunRecord, at_ns: int) -> tuple[RoleSpan, ...]:
+    """All nodes that reported at this time that they were leader."""
+    return tuple(
+        span for span in record.roles if span.role == "leader" and span.start <= at_ns < span.end
+    )
+
+
+def cut_off_since(record: RunRecord, node: str, at_ns: int) -> int | None:
+    """The time at which partitions cut off ``node`` from the majority. None if it was connected."""
+    nodes = record.plan.nodes if record.plan else ()
+    periods = isolations(record.faults, nodes)
+    return next(
+        (it.since for it in periods if it.node == node and it.since <= at_ns < it.until), None
+    )
+
+
+def named_by(record: RunRecord, anomaly: Anomaly) -> Sequence[Operation]:
+    """The operations that the anomaly names."""
+    return having(record.history.operations, "index", anomaly.operations)
+
+
+def shows_data(operation: Operation) -> bool:
+    """Whether an operation is a read, or returns stored data as a dequeue does."""
+    function = operation.call.function
+    return function.reads or (function.result and not function.shows_writes)
+
+
+def acknowledged_changes(record: RunRecord) -> Sequence[Operation]:
+    """All acknowledged operations that are not reads."""
+    operations = record.history.operations
+    return of_form(operations, lambda it: not shows_data(it) and it.outcome is Outcome.OK)
+
+
+def end_of(operation: Operation) -> int:
+    """When an operation was answered. Its start if it was not answered."""
+    return operation.start if operation.end is None else operation.end
+
+
+def in_traces(record: RunRecord) -> list[Anomaly]:
+    """The violations that the nodes' traces show, in order of time."""
+    found = [
+        anomaly
+        for result in record.results
+        if "trace_lines" in result.figures
+        for anomaly in result.anomalies
+    ]
+    return sorted(found, key=lambda it: it.at_ns or 0)

@@ -1,0 +1,1 @@
+"""Checks the traces of Raft nodes. ``invariants`` decide verdicts, and ``rules`` name causes."""

@@ -1,0 +1,89 @@
+"""Finds what the requests for a vote that were wrongly refused have in common."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+
+from harness.checker.raft.rules.cluster import Node
+from harness.checker.raft.rules.rule import Hint, Rules, Strength, names
+from harness.traces.shapes import Fields
+
+MOST_TRAITS = 2
+"""With more traits that no granted request had, the run has too few votes for a comparison."""
+RARE = ("stranger", "learner", "shorter")
+"""Traits that a refused request hardly has by chance."""
+LEAST_GRANTS = 10
+"""The other traits count only if nodes have granted this many requests."""
+
+
+class Ballots(Rules):
+    """Compares refused requests with the requests that nodes have granted during the run.
+
+    A *trait* is a fact about a request and its receiver that must not matter for the vote.
+    """
+
+    def _start(self) -> None:
+        self._traits: dict[tuple[str, str, bool], dict[str, str]] = {}
+        """(voter, candidate, pre-vote) → the traits of the last request, with their sentences."""
+        self._granted: defaultdict[bool, set[str]] = defaultdict(set)
+        """Pre-vote → the traits of granted requests."""
+        self._grants: Counter[bool] = Counter()
+        self._state: dict[str, str] = {}
+        """Node → ``started``, ``following`` or ``campaigning``."""
+
+    def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes that a node knows no leader."""
+        self._state[node.name] = "started"
+
+    def got_append(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes that a node has heard a leader."""
+        self._state[node.name] = "following"
+
+    def sent_vote(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes that a node has given up its leader."""
+        self._state[node.name] = "campaigning"
+
+    def got_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes the traits of a request."""
+        name, other, voters = node.name, line["from"], self.cluster.voters(node)
+        end, state = (line["last_term"], line["last"]), self._state.get(node.name)
+        traits = {
+            "stranger": other not in voters
+            and f"{other} is not a voter in the configuration of {name}",
+            "learner": name not in voters and f"{name} is not a voter in its own configuration",
+            "shorter": end[1] < node.log.last
+            and f"the log of {other} has a newer last term, but is shorter than that of {name}",
+            "equal": end == node.end and f"the logs of {other} and {name} end with the same entry",
+            "voted": line["term"] > node.term == node.kept_term
+            and node.kept_vote not in (None, other)
+            and f"{name} has voted for {node.kept_vote} in its own, earlier term {node.term}",
+            "gap": line["term"] > node.term + 1 and f"{name} is several terms behind",
+            "candidate": node.role == "candidate" and f"{name} is a candidate itself",
+            "campaigning": state == "campaigning" and f"{name} has asked for votes itself",
+            "following": state == "following"
+            and f"{name} still knows a leader that has long been silent",
+            "started": state == "started" and f"{name} has heard no leader since its start",
+            "snapshot": 0 < node.log.snapshot == node.log.last
+            and f"the whole log of {name} is in its snapshot",
+        }
+        self._traits[name, other, line["pre"]] = {key: it for key, it in traits.items() if it}
+
+    def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes the traits that do not prevent a vote."""
+        traits = self._traits.get((node.name, names(line["to"]), line["pre"]), ())
+        self._granted[line["pre"]].update(traits)
+        self._grants[line["pre"]] += 1
+
+    def reason(self, voters: set[str], candidate: str, *, pre: bool) -> list[Hint]:
+        """The traits that all these refusals have, and no granted request."""
+        refused = [self._traits.get((it, candidate, pre), {}) for it in sorted(voters)]
+        found = {
+            trait: words
+            for trait, words in (refused[0] if refused else {}).items()
+            if trait not in self._granted[pre] and all(trait in it for it in refused)
+        }
+        usual = [*found] if self._grants[pre] >= LEAST_GRANTS else []
+        shared = [it for it in RARE if it in found] or usual
+        lead = "A likely reason, which was true of no granted request, is that"
+        hints = [Hint(it, Strength.USUAL, f"{lead} {found[it]}.") for it in shared]
+        return hints if len(hints) <= MOST_TRAITS else []

@@ -1,0 +1,232 @@
+"""What the rules need beyond the state of the nodes: past leaders, commits and files."""
+
+from __future__ import annotations
+
+from bisect import insort
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import TypeAlias
+
+from harness.checker.raft.rules.files import Files
+from harness.traces.node import DurableLog, NodeView
+from harness.traces.reader import TraceLine
+from harness.traces.replay import Replay
+from harness.traces.shapes import Fields
+
+Step: TypeAlias = tuple[int, Fields]
+"""The time of a line in run nanoseconds, and the line."""
+
+LAST_LINES = 4
+"""The number of lines of a trace that a cause shows."""
+STORAGE = frozenset({"boot", "vote", "durable", "snapshot", "file"})
+DETAILS = frozenset({"file", "parts"})
+
+Config: TypeAlias = tuple[int, tuple[str, ...]]
+"""The index of a configuration's entry, and its voters."""
+
+
+@dataclass(slots=True)
+class Node(NodeView):
+    """A node.
+
+    Attributes:
+        stepped_down: it has just stopped leading, so its next commit may still be a leader's.
+        files: what it did with its files.
+        recent: its last lines up to the one that is being read, without :data:`DETAILS`.
+        stored: its last lines about its disk.
+    """
+
+    stepped_down: bool = False
+    files: Files = field(default_factory=Files)
+    recent: deque[Step] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+    stored: deque[Step] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+
+    def lines(self) -> tuple[Step, ...]:
+        """Its last lines. At a start, only those about its disk matter."""
+        return tuple(self.stored if self.recent[-1][1]["e"] == "boot" else self.recent)
+
+    def summary(self) -> str:
+        """A sentence about its state."""
+        voters = f", voters {' '.join(self.configs[-1][1])}" if self.configs else ""
+        return (
+            f"{self.name} was a {self.role} in term {self.term} (snapshot {self.log.snapshot}, "
+            f"commit {self.commit}, last entry {self.log.last} of term {self.end[0]}{voters})."
+        )
+
+
+@dataclass(slots=True)
+class Leader:
+    """The leader of a term. ``log`` is the one that it had at its election.
+
+    Attributes:
+        transfer: the last node to which it has begun to transfer its leadership.
+    """
+
+    node: str
+    term: int
+    t: int
+    log: DurableLog
+    transfer: str | None = None
+
+    def term_at(self, index: int) -> int | None:
+        """The term of its entry at ``index``, once it has one. None if that is in a snapshot."""
+        return self.term if index > self.log.last else self.log.term(index)
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """The first commit of an entry: the entry's term, and the leader that committed it."""
+
+    term: int
+    t: int
+    leader: Leader
+
+
+@dataclass
+class Cluster(Replay[Node]):
+    """All nodes, and what they have done together. Times are in run nanoseconds.
+
+    It is its own last observer, so the rules see it without the current line.
+
+    Attributes:
+        has_messages: whether the traces contain the optional messages.
+        top: the highest index that a leader has committed.
+        entries: (index, term) → the checksum, the previous entry's term and the first writer.
+        configs: (index, term) of a configuration's entry → its voters, and when it was appended.
+        committed_configs: the committed configurations, in order.
+    """
+
+    has_messages: bool = False
+    leaders: dict[int, Leader] = field(default_factory=dict)
+    commits: dict[int, Commit] = field(default_factory=dict)
+    top: int = 0
+    entries: dict[tuple[int, int], tuple[str, int | None, str]] = field(default_factory=dict)
+    configs: dict[tuple[int, int], tuple[tuple[str, ...], int]] = field(default_factory=dict)
+    committed_configs: list[Config] = field(default_factory=list)
+
+    def line(self, line: TraceLine) -> None:
+        """Remembers a line, and processes it."""
+        self.has_messages |= line.e == "message"
+        if node := self.nodes.get(line.node):
+            step = line.t - self.origin_ns, line.fields
+            if line.e in STORAGE:
+                node.stored.append(step)
+            if line.e not in DETAILS:
+                node.recent.append(step)
+        super().line(line)
+
+    def committed_term(self, index: int) -> int | None:
+        """The term of the committed entry at ``index``, if it is known."""
+        return self.commits[index].term if index in self.commits else None
+
+    def committed_sum(self, index: int) -> str:
+        """The checksum of the committed entry at ``index``. Empty if it is unknown."""
+        return self.entries.get((index, self.committed_term(index) or 0), ("",))[0]
+
+    def emptied(self, node: Node, names: Iterable[str]) -> list[str]:
+        """Those of ``names`` that lost their disk after the configuration of ``node`` was made."""
+        index = node.configs[-1][0] if node.configs else 0
+        made = self.configs.get((index, node.log.term(index) or self.committed_term(index) or 0))
+        lost = {name: self.nodes[name].emptied for name in names if name in self.nodes}
+        return [name for name, t in lost.items() if made and t is not None and t > made[1]]
+
+    def on_boot(self, _t: int, node: Node, line: Fields) -> None:
+        """Forgets the files of a lost disk."""
+        if node.has_new_disk(line):
+            node.files = Files()
+
+    def after_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Notes what a server has found on its disk."""
+        node.stepped_down = False
+        node.files.started(node.log.snapshot, node.log.last)
+        self._note_entries(node, node.log.base + 1)
+
+    def on_role(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``role`` line."""
+        node.stepped_down |= node.role == "leader"
+        if line["role"] == "leader" and (term := line["term"]) not in self.leaders:
+            log = node.log
+            copy = DurableLog(log.base, [*log.terms], [], log.snapshot, log.snapshot_term)
+            self.leaders[term] = Leader(node.name, term, t, copy)
+
+    def leadership(self, node: Node) -> Leader | None:
+        """The current leadership of a node. None if it does not lead."""
+        return self.led_by(node.name, node.term) if node.role == "leader" else None
+
+    def led_by(self, name: str, term: int) -> Leader | None:
+        """The leadership of a term. None unless this node has won the term."""
+        leader = self.leaders.get(term)
+        return leader if leader is not None and leader.node == name else None
+
+    def on_operator(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes an ``operator`` line."""
+        leader = self.leadership(node)
+        if leader and (line["request"], line["result"]) == ("transfer", "ok"):
+            leader.transfer = line["about"]
+
+    def on_vote(self, t: int, node: Node, _line: Fields) -> None:
+        """Notes a ``vote`` line."""
+        node.files.vote = node.files.saved(t, "its term and vote")
+
+    def on_file(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a ``file`` line."""
+        node.files.change(line["op"], line["name"], line["size"])
+
+    def on_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Notes what a save does to the files."""
+        first, runs = line["from"], line["log"]
+        last = runs[-1][1] if runs else min(first - 1, node.log.last)
+        entries = f"entry {first}" if first == last else f"the entries {first} to {last}"
+        entries += " in the place of older entries" * (first <= node.log.last)
+        node.files.saved(t, entries if runs else f"a reset of its log to entry {first - 1}")
+        node.files.replace_entries(first, last)
+
+    def after_durable(self, t: int, node: Node, line: Fields) -> None:
+        """Notes new entries and configurations."""
+        self._note_entries(node, line["from"])
+        if node.configs and node.configs[-1][0] >= line["from"]:
+            index, voters = node.configs[-1]
+            if leader := self.led_by(node.name, node.log.term(index) or 0):
+                self._note_config(t, (index, voters), leader.term)
+
+    def _note_entries(self, node: Node, first: int) -> None:
+        log = node.log
+        before = log.term(first - 1)
+        for place in range(first - log.base - 1, len(log.terms)):
+            term = log.terms[place]
+            entry = log.sums[place], before, node.name
+            self.entries.setdefault((log.base + 1 + place, term), entry)
+            before = term
+
+    def on_snapshot(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a ``snapshot`` line."""
+        node.files.compacted(line["index"])
+
+    def after_config(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``config`` line."""
+        if node.role == "leader" and line["index"] > node.log.last:
+            self._note_config(t, node.configs[-1], node.term)
+
+    def _note_config(self, t: int, config: Config, term: int) -> None:
+        index, voters = config
+        if (index, term) not in self.configs:
+            self.configs[index, term] = voters, t
+            if self.committed_term(index) == term:  # because of the clock error
+                insort(self.committed_configs, config)
+
+    def after_commit(self, t: int, node: Node, line: Fields) -> None:
+        """Notes a ``commit`` line."""
+        leader = self.led_by(node.name, node.term if node.role == "leader" else line["term"])
+        if leader is None:
+            return
+        for index in range(self.top + 1, min(node.commit, node.log.last + MOST_UNSAVED) + 1):
+            self.top = index
+            if term := leader.term_at(index):
+                self.commits[index] = Commit(term, t, leader)
+                if made := self.configs.get((index, term)):
+                    self.committed_configs.append((index, made[0]))
+
+
+MOST_UNSAVED = 100_000
+"""A commit index that is further beyond a leader's disk is taken for a wrong number."""

@@ -1,0 +1,52 @@
+"""Finds a transaction that was committed although an earlier entry had changed what it read."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from harness.analysis.operation_context import end_of
+from harness.checker.raft.rules.properties import Rule
+from harness.checker.raft.rules.rule import MOST, Breach, hint
+from harness.checker.transactions.steps import WRITES, steps_of
+from harness.core.operations import Operation, Outcome
+from harness.core.run import RunRecord
+from harness.core.transactions import TXN
+from harness.core.values import Value, show
+
+Change = tuple[Value, int]
+"""A value that a transaction has written or appended, and the index of its entry."""
+
+
+def unchecked_commits(record: RunRecord, until_ns: int) -> list[Breach]:
+    """The first commits that had to be refused, in the order of the log."""
+    committed = [
+        it
+        for it in record.history.operations
+        if it.call.f == TXN and it.outcome is Outcome.OK and it.position and it.start <= until_ns
+    ]
+    changes: defaultdict[Value, list[Change]] = defaultdict(list)
+    found: list[Breach] = []
+    for transaction in sorted(committed, key=lambda it: it.position or 0):
+        writes = [it for it in steps_of(transaction) if it[0] in WRITES]
+        if writes:
+            found += [*_outdated(transaction, changes)][:1]
+        for _, key, value in writes:
+            changes[key].append((value, transaction.position or 0))
+    return found[:MOST]
+
+
+def _outdated(transaction: Operation, changes: dict[Value, list[Change]]) -> Iterator[Breach]:
+    steps = [*steps_of(transaction)]
+    for place, (name, key, seen) in enumerate(steps):
+        own = [at for at, it in enumerate(steps) if it[0] in WRITES and it[1] == key]
+        if name != "r" or not changes.get(key) or (own and own[0] < place):
+            continue
+        *earlier, (last, index) = changes[key]
+        # Any other value may be that of a transaction without an answer.
+        is_old = seen is None or any(seen == it for it, _ in earlier)
+        if last not in seen if isinstance(seen, tuple) else is_old and seen != last:
+            did = f"a transaction was committed as entry {transaction.position}. Its read of key "
+            did += f"{show(key)} lacks {show(last)}, which entry {index} had written."
+            hints = hint("only-read", not own, "The transaction had only read this key.")
+            yield Breach(Rule.CHECK_CONFLICTS, end_of(transaction), None, did, hints)

@@ -1,0 +1,126 @@
+"""Rules for a leader's commits and acknowledgements (Ongaro 2014, sections 3.5 and 3.6.2)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from harness.checker.raft.invariants.majority import quorums
+from harness.checker.raft.rules.cluster import Node
+from harness.checker.raft.rules.properties import Rule
+from harness.checker.raft.rules.quorums import miscounted, share
+from harness.checker.raft.rules.rule import Rules
+from harness.traces.shapes import Fields
+
+CONFIRMED, REJECTED, LATE, SENT = "confirmed", "refused", "old-term", "sent"
+
+
+class Commits(Rules):
+    """A leader commits only an entry of its own term that a majority has confirmed in this term."""
+
+    def _start(self) -> None:
+        self._answers: defaultdict[tuple[str, int, str], dict[str, int]] = defaultdict(dict)
+        """(leader, its term, kind of answer) → follower → the highest index in such an answer."""
+        self._led: defaultdict[str, list[int]] = defaultdict(list)
+        """Node → the terms that it has led since its start."""
+
+    def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Forgets what a node had only in memory."""
+        self._led[node.name].clear()
+
+    def on_role(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a term that a node leads."""
+        if line["role"] == "leader":
+            self._led[node.name].append(line["term"])
+
+    def got_append_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a confirmation."""
+        late = line["term"] < node.term
+        known = self._answers[node.name, node.term, LATE if late else CONFIRMED]
+        known[line["from"]] = max(line["index"], known.get(line["from"], 0))
+
+    def got_append_no(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a rejection."""
+        known = self._answers[node.name, node.term, REJECTED]
+        known[line["from"]] = max(line["index"], line["prev"], known.get(line["from"], 0))
+
+    def sent_append(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes how far a leader has sent its log."""
+        if line["entries"]:
+            known = self._answers[node.name, line["term"], SENT]
+            known.update(dict.fromkeys(line["to"], line["prev"] + line["entries"]))
+
+    def _reached(self, node: Node, term: int, kind: str, index: int) -> set[str]:
+        return {it for it, at in self._answers[node.name, term, kind].items() if at >= index}
+
+    def on_commit(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks a commit of a leader."""
+        index, term = line["index"], line["term"]
+        if index < node.commit:
+            self.report(Rule.COMMIT_GROWS, f"went from commit index {node.commit} to {index}.")
+        # A leader that commits its own removal may record its new role first.
+        if node.term not in self._led[node.name][-1:] or index <= self.cluster.top or not term:
+            return
+        if term < node.term:
+            did = f"led term {node.term}, and committed entry {index} of term {term}."
+            self.report(Rule.COMMIT_OWN_TERM, did, unless=lambda: self._was_committed(node, index))
+        else:
+            self._count(node, index, term)
+
+    def _was_committed(self, node: Node, index: int) -> bool:
+        """Whether another leader has committed an entry."""
+        later = (it for at, it in self.cluster.commits.items() if at >= index)
+        return any(it.leader.node != node.name for it in later)
+
+    def _on_disk(self, index: int, term: int) -> set[str]:
+        nodes = self.cluster.nodes.values()
+        return {it.name for it in nodes if not it.booted or it.had(index, term)}
+
+    def _count(self, node: Node, index: int, term: int) -> None:
+        cluster = self.cluster
+        tried = quorums(node, index) or [tuple(cluster.nodes)]
+        voters = tried[-1]
+
+        def having() -> set[str]:
+            if not cluster.has_messages:
+                return self._on_disk(index, term)
+            own = {node.name} if node.log.has(index, term) else set()
+            return self._reached(node, term, CONFIRMED, index) | own
+
+        def is_majority(nodes: set[str]) -> bool:
+            return any(2 * len(nodes.intersection(it)) > len(it) for it in tried)
+
+        had = having()
+        lost = {*cluster.emptied(node, had)} if len(tried) == 1 else set()
+        # A confirmation from before the loss of the disk counts.
+        lost = {
+            it for it in lost if not any(log.has(index, term) for log in cluster.nodes[it].lost)
+        }
+        if is_majority(had - lost):
+            return
+        valid = (had - lost) & {*voters}
+        earlier = (self._reached(node, it, CONFIRMED, index) for it in self._led[node.name][:-1])
+        others = {it: self._reached(node, term, it, index) for it in (LATE, REJECTED, SENT)}
+        others |= {"no-voter": {*had, node.name} - {*voters}, "unsynced": {node.name} & {*voters}}
+        others |= {"emptied": lost, "old-leadership": {name for it in earlier for name in it}}
+        did = "had confirmed it in this term" if cluster.has_messages else "had it on disk"
+        self.report(
+            Rule.COMMIT_QUORUM,
+            f"committed entry {index} of term {term} when {share(valid, voters)} {did}.",
+            miscounted(others, valid, len(voters)),
+            unless=lambda: not cluster.has_messages and is_majority(had | having()),
+        )
+
+    def on_ack(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks that a write is committed before it is acknowledged."""
+        index, term = line["index"], line["term"]
+        if index <= node.commit:
+            return
+        voters = self.cluster.voters(node)
+
+        def is_safe() -> bool:
+            return 2 * len(self._on_disk(index, term).intersection(voters)) > len(voters)
+
+        if not is_safe():
+            did = f"acknowledged entry {index} while its commit index was {node.commit}, and "
+            did += f"{share(self._on_disk(index, term) & {*voters}, voters)} had it on disk."
+            self.report(Rule.COMMIT_FIRST, did, unless=is_safe)

@@ -1,0 +1,170 @@
+"""Reads the traces of a run once, applies all rules, and chooses the cause.
+
+The earliest step that broke a rule is the cause. If there is none, the kind of the violation
+decides which further rules apply: those for exits, stalls, wrong answers or transactions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from math import inf
+
+from harness.analysis.operation_context import STALLS, culprit_of, in_traces, named_by
+from harness.checker.explain.doubts import first_crash
+from harness.checker.raft.rules.ballots import Ballots
+from harness.checker.raft.rules.cluster import Cluster, Node
+from harness.checker.raft.rules.coincidences import Coincidences
+from harness.checker.raft.rules.commit_checks import unchecked_commits
+from harness.checker.raft.rules.commits import Commits
+from harness.checker.raft.rules.disks import Disks
+from harness.checker.raft.rules.elections import Elections, PreVotedElections
+from harness.checker.raft.rules.exits import Exits
+from harness.checker.raft.rules.followers import Followers
+from harness.checker.raft.rules.leaders import Leaders
+from harness.checker.raft.rules.members import Members
+from harness.checker.raft.rules.outcomes import Outcomes
+from harness.checker.raft.rules.period import Period
+from harness.checker.raft.rules.properties import Rule
+from harness.checker.raft.rules.reads import Reads
+from harness.checker.raft.rules.requests import Requests
+from harness.checker.raft.rules.rule import STEP_NS, Breach, Hint, Rules, Strength, typical
+from harness.checker.raft.rules.stalls import stalls
+from harness.checker.raft.rules.states import States
+from harness.checker.raft.rules.wire import Wire
+from harness.core import findings
+from harness.core.causes import Cause
+from harness.core.gc_control import gc_disabled
+from harness.core.run import RunRecord
+from harness.core.units import SECOND
+from harness.core.verdict import Anomaly
+from harness.traces.reader import TraceDamage, merged
+
+MOST_LINES = 1_000_000
+"""Only this many lines of the traces are read in search of a breach."""
+FURTHER_LINES = 50_000
+"""The number of lines that are read after a breach. They show which hints are no coincidence."""
+
+EXITS = (findings.DOES_NOT_START_AGAIN, findings.SERVER_CRASHED)
+STALL_NS = 5 * SECOND
+"""A stall is explained from the messages of at most this long."""
+
+
+def diagnose(record: RunRecord, anomaly: Anomaly) -> Cause | None:
+    """The cause of an anomaly according to the traces. None if they show none."""
+    breach = first_breach(record, anomaly)
+    return breach.cause() if breach else None
+
+
+def first_breach(record: RunRecord, anomaly: Anomaly) -> Breach | None:
+    """Finds the first step that broke a rule before an anomaly. None if the traces show none."""
+    if record.plan is None or not record.traces:
+        return None
+    until = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
+    nodes = {name: Node(name) for name in record.plan.nodes}
+    cluster = Cluster(nodes, record.origin_ns, record.uncertainty_ns)
+    events = Coincidences(cluster, record)
+    requests, states = Requests(cluster, record), States(cluster, record, events)
+    ballots = Ballots(cluster, record)
+    is_pre_vote = anomaly.kind == findings.NO_PRE_VOTE
+    elections = PreVotedElections if is_pre_vote else Elections
+    groups = (Wire, Disks, elections, Leaders, Commits, Followers, Members)
+    rules: list[Rules] = [*(group(cluster, record) for group in groups), states, requests, events]
+    special: Reads | Period | Exits = Reads(cluster, record)
+    if anomaly.kind in (*STALLS, *EXITS) and (crash := first_crash(record, until)):
+        anomaly, until = crash, crash.at_ns or 0
+    if anomaly.kind in STALLS:
+        since, until = _stalled(record, anomaly, until)
+        special = Period(cluster, record, since)
+        rules.append(ballots)
+    elif anomaly.kind in EXITS:
+        special = Exits(cluster, record, until, events)
+    # The second entry of a write that took effect twice can come after the wrong result.
+    end = _last_answer(record, anomaly, until) if isinstance(special, Reads) else until
+    complete = replay(record, cluster, [*rules, special], end)
+    found = [it for group in (*rules, special) for it in group.found.values()]
+    first = min(found, key=lambda it: it[0].t, default=None)
+    # A breach after the first violation in the traces may be a consequence of this violation.
+    violated = min((it.at_ns or 0 for it in _violations(record)), default=inf)
+    if first and first[0].t <= min(violated, until) + record.uncertainty_ns + STEP_NS:
+        return events.explain(_with_quorum(first, found))
+    if not complete or violated <= until or is_pre_vote:
+        return None
+    named = [it for it in cluster.nodes if it in anomaly.nodes]
+    match special:
+        case Exits() if named:
+            crashed = anomaly.kind == findings.SERVER_CRASHED
+            return special.explain(nodes[named[0]], " ".join(anomaly.steps), crashed=crashed)
+        case Period():
+            waiting = [] if anomaly.kind == findings.NO_SERVICE else named
+            reads = anomaly.unserved == "read"
+            return next(stalls(special, ballots, requests, waiting, reads=reads), None)
+        case Reads() if anomaly.operations and not anomaly.transactions:
+            if old := _old_reads(special, anomaly, until):
+                return events.explain(old)
+            return Outcomes(requests, states, anomaly, until).explain()
+        case Reads() if unchecked := unchecked_commits(record, until):
+            return typical(unchecked)
+    return None
+
+
+def _last_answer(record: RunRecord, anomaly: Anomaly, until: int) -> int:
+    """When all calls on the anomaly's key that had begun by a time were answered."""
+    calls = (it for it in record.history.operations if it.call.key == anomaly.key)
+    return max([until, *(it.end or 0 for it in calls if it.start <= until)])
+
+
+def _violations(record: RunRecord) -> list[Anomaly]:
+    return [it for it in in_traces(record) if it.kind != findings.NO_PRE_VOTE]
+
+
+def _with_quorum(first: list[Breach], found: Sequence[list[Breach]]) -> list[Breach]:
+    """Elections and commits use the same quorum. If both lack one, a hint must fit both."""
+    both = [it for it in found if it[0].rule in (Rule.ELECTION_QUORUM, Rule.COMMIT_QUORUM)]
+    if len(both) < 2 or first not in both:
+        return first
+    shared = set.intersection(*({it.id for one in some for it in one.hints} for some in both))
+    text = "Both elections and commits succeed without a majority, so the quorum is wrong."
+    wrong = Hint("quorum", Strength.SURE, text)
+    return [replace(it, hints=(wrong, *(h for h in it.hints if h.id in shared))) for it in first]
+
+
+def _old_reads(reads: Reads, anomaly: Anomaly, until: int) -> Sequence[Breach]:
+    """The reads that skipped the same step as a read of the anomaly. May be empty."""
+    named = [it for it in named_by(reads.record, anomaly) if it.call.function.reads]
+    if anomaly.kind == findings.ANSWERED_ALONE and named:
+        reads.explain_alone(named[-1])
+    elif named:
+        reads.explain(until)
+    ends = {it.end for it in named}
+    return next((some for some in reads.found.values() if any(it.t in ends for it in some)), ())
+
+
+def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]:
+    """A period in the middle of a stall, because faults and elections may mark its ends."""
+    first = culprit_of(record, anomaly)
+    margin = 0 if first is None else (until - first.start) // 5
+    since = until - STALL_NS if first is None else first.start + margin
+    return since, min(until - margin, since + STALL_NS)
+
+
+def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns: int) -> bool:
+    """Passes the traces to the rules. Returns whether all lines up to a time were read."""
+    cluster.watch(*rules, cluster)
+    error, count, most = record.uncertainty_ns, 0, MOST_LINES
+    end_ns, is_found = until_ns + 2 * error + STEP_NS, False
+    try:
+        with gc_disabled():
+            for count, line in enumerate(merged(record.traces, record.machine_clocks)):
+                t = line.t - record.origin_ns
+                if not is_found and (t > end_ns or count % 1024 == 0):
+                    is_found = any(it.found for it in rules)
+                    most = count + FURTHER_LINES if is_found else most
+                if count >= most or (t > end_ns and not is_found):
+                    break
+                cluster.line(line)
+    except (TraceDamage, OSError):
+        return False  # The trace is damaged. What was found before the damage still counts.
+    if count < most:
+        cluster.settle(end_ns)
+    return count < most

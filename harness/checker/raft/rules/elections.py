@@ -1,0 +1,197 @@
+"""Rules for terms, votes and elections (Ongaro 2014, sections 3.3, 3.4, 3.6.1 and 9.6)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from harness.checker.raft.rules.cluster import Node
+from harness.checker.raft.rules.properties import Rule
+from harness.checker.raft.rules.quorums import miscounted, share
+from harness.checker.raft.rules.rule import Rules, hint, names
+from harness.traces.shapes import Fields
+
+
+class Elections(Rules):
+    """A node votes once in a term and only for a current log. A leader has a majority."""
+
+    def _start(self) -> None:
+        self._saved: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
+        """(term, candidate) → the nodes that have saved a vote for it."""
+        self._granted: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
+        """(term, candidate) → the sender of each vote that it has received."""
+        self._others: defaultdict[tuple[int, str], dict[str, set[str]]] = defaultdict(dict)
+        """(term, candidate) → why an answer does not count → the senders."""
+        self._pre_votes: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
+        """(term, candidate) → the sender of each pre-vote for this term."""
+        self._polls: set[tuple[int, str]] = set()
+        """(term, candidate) for each request for pre-votes."""
+        self._ends: dict[tuple[int, str], tuple[int, int]] = {}
+        """(term, candidate) → the end of its log."""
+        self._newer: dict[str, tuple[int, str]] = {}
+        """Leader → a newer term that a voter has sent to it, and this voter."""
+        self._asked: set[tuple[str, int, str]] = set()
+        """(node, term, candidate) for each candidate or leader that a node has heard of."""
+        self._transfers: set[tuple[int, str]] = set()
+        """(term, candidate) for each election that a leader had asked for."""
+        self._voters: dict[int, tuple[str, ...]] = {}
+
+    def on_boot(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes the vote on the disk."""
+        self._newer.pop(node.name, None)
+        if line["vote"] is not None:
+            self._saved[line["term"], line["vote"]].add(node.name)
+
+    def on_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks a vote that a node has saved."""
+        term, vote = line["term"], line["vote"]
+        did = (
+            f"saved {ballot(term, vote)}. Before, it had {ballot(node.kept_term, node.kept_vote)}."
+        )
+        hints = hint("transfer", (term, vote) in self._transfers, "The election was a transfer.")
+        if term == node.kept_term and node.kept_vote not in (None, vote):
+            self.report(Rule.ONE_VOTE, did, hints)
+        if vote is None:
+            return
+        self._saved[term, vote].add(node.name)
+        is_new = (term, vote) != (node.kept_term, node.kept_vote)
+        if is_new and self.cluster.has_messages and (node.name, term, vote) not in self._asked:
+            self.report(Rule.VOTE_ON_REQUEST, did)
+        end = self._ends.get((term, vote))
+        # Entries of this term came after the vote, even if a snapshot has saved them before it.
+        if vote != node.name and end is not None and end < node.end < (term, 0):
+            did = f"voted for {vote} in term {term}. Its log ended with {_entry(node.end)}, "
+            did += f"and that of {vote} with {_entry(end)}."
+            hints = hints + hint("longer", end[1] >= node.end[1], "The older log is not shorter.")
+            hints += hint("snapshot", not node.log.terms, "Its whole log was in its snapshot.")
+            self.report(Rule.UP_TO_DATE, did, hints, lambda: self._ends[term, vote] >= node.end)
+
+    def on_durable(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes entries that a candidate had received before, and has saved only now."""
+        if node.role == "candidate" and line["log"]:
+            _, last, term = line["log"][-1]
+            self._ends[node.term, node.name] = term, last
+
+    def got_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a request for a vote."""
+        if not line["pre"]:
+            self._asked.add((node.name, line["term"], line["from"]))
+        if line["transfer"]:
+            self._transfers.add((line["term"], line["from"]))
+
+    def sent_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks that a candidate describes its log correctly."""
+        claimed = line["last_term"], line["last"]
+        if node.role == "candidate" and line["term"] == node.term == node.kept_term:
+            if claimed > node.end and (line["last"] <= node.log.last or claimed[0] >= node.term):
+                did = f"asked for votes with {_entry(claimed)}, but had only {_entry(node.end)}."
+                self.report(Rule.SEND_OWN_LOG, did)
+            self._ends[node.term, node.name] = max(claimed, node.end)
+
+    def sent_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks that a vote is on disk before it is sent."""
+        term, kept = line["term"], ballot(node.kept_term, node.kept_vote)
+        for to in () if line["pre"] or node.kept_term > term else line["to"]:
+            if node.name not in self._saved[term, to]:
+                self.report(Rule.SAVE_VOTE, f"sent {ballot(term, to)}, but its disk had {kept}.")
+
+    def got_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a vote or pre-vote."""
+        if line["pre"]:
+            self._pre_votes[line["term"], node.name].append(line["from"])
+        elif line["term"] < node.term:
+            self._note_other(node, "old-term", line)
+        else:
+            self._granted[line["term"], node.name].append(line["from"])
+
+    def got_vote_no(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes a refused vote."""
+        self._note_other(node, "refused", line)
+
+    def _note_other(self, node: Node, what: str, line: Fields) -> None:
+        if node.role == "candidate":
+            self._others[node.term, node.name].setdefault(what, set()).add(line["from"])
+
+    def on_role(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks a change of the role or the term."""
+        term, role = line["term"], line["role"]
+        self._newer.pop(node.name, None)
+        if term < node.term:
+            self.report(Rule.TERM_GROWS, f"went from term {node.term} to term {term}.")
+        elif role == "candidate":
+            self._asked.add((node.name, term, node.name))
+            self._ends[term, node.name] = node.end
+        elif role == "leader" and node.role == "leader" and term > node.term:
+            self.report(Rule.STEP_DOWN, f"led term {node.term}, then {term} without an election.")
+        elif role == "leader":
+            self._elected(node, term)
+
+    def _elected(self, node: Node, term: int) -> None:
+        cluster, key = self.cluster, (term, node.name)
+        voters = cluster.voters(node)
+        lost = cluster.emptied(node, voters)
+
+        def votes() -> set[str]:
+            return {node.name, *(self._granted if cluster.has_messages else self._saved)[key]}
+
+        def valid() -> set[str]:
+            unseen = {it for it in voters if it not in self.record.traces}
+            return (votes() | unseen) & {*voters} - {*lost}
+
+        def has_majority() -> bool:
+            return 2 * len(valid()) > len(voters)
+
+        if not has_majority():
+            others = {"no-voter": votes() - {*voters}, "emptied": votes() & {*lost}}
+            # The first pre-votes have made it a candidate, so only later ones are suspect.
+            others["pre-vote"] = {*self._pre_votes[key][len(voters) // 2 :]}
+            hints = miscounted(self._others[key] | others, valid(), len(voters))
+            twice = {it for it in valid() if self._granted[key].count(it) > 1}
+            hints += hint("twice", twice, f"The vote of {names(twice)} had arrived more than once.")
+            did = f"became leader of term {term} with the votes of {share(valid(), voters)}."
+            self.report(Rule.ELECTION_QUORUM, did, hints, unless=has_majority)
+        first = self._voters.setdefault(term, voters)
+        other = cluster.leaders.get(term)
+        if other and other.node != node.name and {*first} != {*voters} and has_majority():
+            did = f"won term {term} among the voters {names(voters)}"
+            self.report(Rule.ONE_LEADER, f"{did}, and {other.node} among {names(first)}.")
+
+    def got_append(self, _t: int, node: Node, line: Fields) -> None:
+        """Notes the leader of a term, and that a leader has learned of a newer term."""
+        self._asked.add((node.name, line["term"], line["from"]))  # Some servers vote for it.
+        newer = node.role == "leader" and line["term"] > node.term
+        if newer and line["from"] in self.cluster.voters(node):
+            self._newer[node.name] = line["term"], line["from"]
+
+    got_append_no = got_append
+
+    def sent_append(self, _t: int, node: Node, _line: Fields) -> None:
+        """Checks that a leader has stepped down after it learned of a newer term."""
+        if node.name in self._newer:
+            term, sender = self._newer.pop(node.name)
+            did = f"still led term {node.term} after a message of term {term} from {sender}."
+            self.report(Rule.STEP_DOWN, did)
+
+
+class PreVotedElections(Elections):
+    """A node also raises its term only if a majority has agreed, or the leader has asked for it."""
+
+    def sent_vote(self, _t: int, node: Node, line: Fields) -> None:
+        """Checks that a pre-vote has succeeded before a request for real votes."""
+        super().sent_vote(_t, node, line)
+        key, voters = (line["term"], node.name), self.cluster.voters(node)
+        granted = {node.name, *self._pre_votes[key]} & {*voters}
+        if line["pre"]:
+            self._polls.add(key)
+        elif not line["transfer"] and 2 * len(granted) <= len(voters):
+            did = f"began term {line['term']} with the pre-votes of {share(granted, voters)}."
+            hints = hint("skipped", key not in self._polls, "It had not asked for pre-votes.")
+            self.report(Rule.PRE_VOTE, did, hints)
+
+
+def ballot(term: int, vote: str | None) -> str:
+    """A term and a vote: ``a vote for n1 in term 3``."""
+    return f"a vote for {vote} in term {term}" if vote else f"no vote in term {term}"
+
+
+def _entry(end: tuple[int, int]) -> str:
+    return f"entry {end[1]} of term {end[0]}"

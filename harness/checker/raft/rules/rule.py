@@ -1,0 +1,159 @@
+"""What the rules find, how it is printed, and the base class of their checks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+
+from harness.checker.anomalies.results import listed
+from harness.checker.raft.rules.cluster import Cluster, Step
+from harness.checker.raft.rules.properties import Rule
+from harness.core.causes import Cause
+from harness.core.run import RunRecord
+from harness.core.units import SECOND
+from harness.traces.shapes import Fields
+
+MOST = 30
+"""The number of breaches that are kept for each rule."""
+
+STEP_NS = SECOND // 100
+"""The lines of one step of a node are at most this far apart."""
+
+AGREEMENT = 0.8
+"""A hint is shown only if it fits this share of all breaches of its rule."""
+
+ENVELOPE = frozenset({"t", "node", "e", "to", "from"})
+_HIDDEN = ENVELOPE | {"kind", "sum", "sums", "content", "state", "states", "version", "bugs"}
+_WIDTH = 120
+"""The fields of a printed line are cut to this many characters."""
+
+
+class Strength(Enum):
+    """How easily a hint fits by chance."""
+
+    WEAK = auto()
+    """It is shown only if no stronger hint fits."""
+    USUAL = auto()
+    SURE = auto()
+    """It cannot fit by chance, so one breach is enough."""
+
+
+@dataclass(frozen=True, slots=True)
+class Hint:
+    """Sentences that narrow a cause down. Hints with one ``id`` state the same kind of fact."""
+
+    id: str
+    strength: Strength
+    text: str
+
+
+def hint(name: str, fits: object, text: str, strength: Strength = Strength.USUAL) -> list[Hint]:
+    """A list with the hint if it ``fits``, and otherwise an empty one."""
+    return [Hint(name, strength, text)] if fits else []
+
+
+@dataclass(frozen=True, slots=True)
+class Breach:
+    """A step at which a node broke a rule.
+
+    Attributes:
+        t: the time of the step, in run nanoseconds.
+        node: the node that made the step, if it is known.
+        evidence: what the node did, as sentences.
+        lines: the last lines in the node's trace.
+    """
+
+    rule: Rule
+    t: int
+    node: str | None
+    evidence: str
+    hints: Sequence[Hint] = ()
+    lines: Sequence[Step] = ()
+
+    def cause(self) -> Cause:
+        """Describes the breach."""
+        when = f"At {self.t / SECOND:.3f} s" if self.t >= 0 else "Before the load began"
+        sentences = [f"Broken rule “{self.rule.id}”: {self.rule.text}", f"{when}, {self.evidence}"]
+        evidence = [" ".join((*sentences, *(it.text for it in self.hints)))]
+        if self.lines:
+            lines = "; ".join(f"{t / SECOND:.3f} s {_line(it)}" for t, it in self.lines)
+            evidence.append(f"Last in the trace of {self.lines[0][1]['node']}: {lines}.")
+        return Cause(self.rule.cause, self.node, self.t, tuple(evidence))
+
+
+def _line(line: Fields) -> str:
+    what = line["e"]
+    if what == "file":
+        return f"{line['op']} {line['name']} (size {line['size']})"
+    if what == "message" and "to" in line:
+        what = f"{line['kind']} to {listed(line['to']) or 'a client'}"
+    elif what == "message":
+        what = f"{line['kind']} from {line['from']}"
+    elif what == "durable":
+        what = f"durable from {line['from']}"
+    fields = ", ".join(f"{name} {it}" for name, it in line.items() if name not in _HIDDEN)
+    return f"{what} ({fields[:_WIDTH]}{'…' * (len(fields) > _WIDTH)})"
+
+
+def typical(breaches: Sequence[Breach]) -> Breach:
+    """The first breach with the hints that most breaches have, without its other hints."""
+    counts = Counter((it.id, it.strength) for breach in breaches for it in breach.hints)
+    usual = {
+        name: strength
+        for (name, strength), count in counts.items()
+        if count >= AGREEMENT * len(breaches) or strength is Strength.SURE
+    }
+    shown = {name for name, it in usual.items() if it is not Strength.WEAK} or {*usual}
+    first = max(breaches, key=lambda breach: sum(it.id in shown for it in breach.hints))
+    return replace(first, hints=[it for it in first.hints if it.id in shown])
+
+
+def names(nodes: Collection[str]) -> str:
+    """The names of nodes, in order: ``n1 and n3``, or ``no node``."""
+    return listed(sorted(nodes)) if nodes else "no node"
+
+
+def span(first: int, last: int) -> str:
+    """A range of entries: ``entry 3``, or ``entries 3 to 5``."""
+    return f"entry {first}" if first >= last else f"entries {first} to {last}"
+
+
+class Rules:
+    """Checks a group of rules.
+
+    A method ``on_E(t, node, line)`` is called for each event E. The methods ``sent_K`` and
+    ``got_K`` are called for each message of kind K. ``cluster`` does not include the line yet.
+    """
+
+    def __init__(self, cluster: Cluster, record: RunRecord) -> None:
+        self.cluster, self.record = cluster, record
+        self.found: dict[str, list[Breach]] = {}
+        """The id of a rule → its breaches."""
+        self._start()
+
+    def _start(self) -> None:
+        """Creates the state of a subclass."""
+
+    def report(
+        self,
+        rule: Rule,
+        evidence: str,
+        hints: Sequence[Hint] = (),
+        unless: Callable[[], bool] | None = None,
+    ) -> None:
+        """Records that the current line breaks a rule. ``evidence`` follows the node's name.
+
+        Pass ``unless`` if an event of another node could refute it. Because of the clock error,
+        this event may still come. ``unless`` returns whether it has come.
+        """
+        node = self.cluster.nodes[self.cluster.current]
+        t, _ = node.recent[-1]
+        breach = Breach(rule, t, node.name, f"{node.name} {evidence}", hints, node.lines())
+        self.cluster.suspect(t, unless, lambda: self.keep(breach))
+
+    def keep(self, breach: Breach) -> None:
+        """Adds a breach to :attr:`found`."""
+        if len(alike := self.found.setdefault(breach.rule.id, [])) < MOST:
+            alike.append(breach)

@@ -1,0 +1,1 @@
+"""Keeps the user's secrets out of everything that may be shared."""

@@ -1,0 +1,108 @@
+"""Makes the copies of a run's data that may leave its folder.
+
+Views get only such copies. Cleaning their output would be too late, because they wrap, escape and
+compress the text.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import fields, is_dataclass, replace
+from functools import cache
+from typing import Any, TypeVar
+
+from harness.core.outcome import RunOutcome
+from harness.core.plan import RunSpec
+from harness.core.run import RunRecord
+from harness.core.settings import HIDDEN
+from harness.privacy.redaction import PLAIN, REMEMBERED, Redactor
+
+T = TypeVar("T")
+
+_IDENTIFIERS = frozenset({"word", "kind", "checker", "id", "node", "nodes", "f", "runtime"})
+"""Fields that the harness compares with its own names."""
+
+
+def redactor_for(spec: RunSpec, known: Iterable[str] = ()) -> Redactor:
+    """A redactor that also knows the secrets in the options and in the environment."""
+    names = (spec.target, spec.workload, spec.runtime, *spec.nemeses, *spec.names, "harness")
+    # A plain word that is the password of one system may be the name of another.
+    others = (secret for secret in [*REMEMBERED] if not PLAIN.fullmatch(secret))
+    redactor = Redactor((*known, *others), " ".join((*names, *(end.word for end in RunOutcome))))
+    redactor.learn(os.environ)
+    _with_texts(spec, redactor.command)
+    return redactor
+
+
+def public(data: T, redactor: Redactor) -> T:
+    """A text, or data with texts, without secrets."""
+    return _with_texts(data, redactor.output)
+
+
+def public_spec(spec: RunSpec, known: Iterable[str] = ()) -> RunSpec:
+    """The options of a run without secrets."""
+    return _with_texts(spec, redactor_for(spec, known).command)
+
+
+def has_secret(spec: RunSpec) -> bool:
+    """Whether the options have a secret, or had one before it was hidden."""
+    return HIDDEN in repr(public_spec(spec))
+
+
+def public_record(record: RunRecord) -> RunRecord:
+    """The record of a run without secrets. That of a recorded history stays as it is."""
+    if record.plan is None:
+        return record
+    redactor = redactor_for(record.plan.spec, record.secrets)
+    # The logs come first, because they may name a password that the server has generated.
+    names = ("logs", "ending", "results", "faults", "settings", "explanation", "repeats")
+    parts = {name: public(getattr(record, name), redactor) for name in names}
+    public_error = cache(redactor.output)
+    operations = [
+        replace(call, error=public_error(call.error)) if call.error else call
+        for call in record.history.operations
+    ]
+    if record.secrets:
+        # Values are the proof, so a name such as "token" is no reason to hide them.
+        operations = _with_texts(operations, cache(redactor.without_known))
+    if transcripts := record.transcripts:
+        parts["transcripts"] = lambda indexes: public(transcripts(indexes), redactor)
+    plan = replace(
+        record.plan,
+        spec=public_spec(record.plan.spec, record.secrets),
+        notes=public(record.plan.notes, redactor),
+        versions=public(record.plan.versions, redactor),
+    )
+    history = replace(record.history, operations=tuple(operations))
+    return replace(record, plan=plan, history=history, **parts)
+
+
+def _with_texts(data: T, change: Callable[[str], str]) -> T:
+    """Applies ``change`` to each text in nested data. Parts without a change are not copied."""
+
+    def visit(part: Any) -> Any:
+        if type(part) is str:
+            return part if not part or (text := change(part)) == part else text
+        if part is None or isinstance(part, int | float):
+            return part
+        if isinstance(part, tuple | list):
+            if {*map(type, part)} <= {int}:
+                return part
+            items = [*map(visit, part)]
+            return part if items == [*part] else getattr(part, "_make", type(part))(items)
+        if is_dataclass(part) and not isinstance(part, type):
+            old = {name: getattr(part, name) for name in _text_fields(type(part))}
+            new = {name: visit(value) for name, value in old.items()}
+            return part if new == old else replace(part, **new)
+        if isinstance(part, Mapping):
+            return {key: visit(value) for key, value in part.items()}
+        return part
+
+    changed: T = visit(data)
+    return changed
+
+
+@cache
+def _text_fields(kind: Any) -> list[str]:
+    return [field.name for field in fields(kind) if field.init and field.name not in _IDENTIFIERS]
