@@ -22,14 +22,14 @@ class Replay(Generic[N]):
         origin_ns: is subtracted from the time of each line.
         uncertainty_ns: lines of two nodes that are closer than this may be in the wrong order.
         lines: the number of lines so far.
-        current: the node whose line is being read.
+        current: the time and the node of the line that is being read.
     """
 
     nodes: Mapping[str, N]
     origin_ns: int = 0
     uncertainty_ns: int = 0
     lines: int = 0
-    current: str = ""
+    current: tuple[int, str] = (0, "")
 
     def __post_init__(self) -> None:
         self._suspected: deque[tuple[int, Callable[[], bool], Callable[[], None]]] = deque()
@@ -64,7 +64,7 @@ class Replay(Generic[N]):
             raise TraceDamage(f"the trace of {line.node} does not begin with a boot event")
         if line.flaw:
             raise TraceDamage(line.flaw)
-        self.current = line.node
+        self.current = t, line.node
         if event == "message":
             way, peers = ("sent", fields["to"]) if "to" in fields else ("got", (fields["from"],))
             for peer in peers:

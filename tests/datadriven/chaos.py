@@ -13,6 +13,8 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
+from hypothesis import strategies as st
+
 from harness.target.events import Answer
 from harness.target.limits import Limits
 from harness.target.raft.membership import Membership
@@ -356,3 +358,11 @@ class Chaos:
             self.world.run(200, step=10)
         roles = {name: node.raft.members.roles for name, node in self.world.nodes.items()}
         raise Breach(f"LV not all are members again: {roles}")
+
+
+DECISIONS = st.lists(st.integers(0, 1 << 24), min_size=100, max_size=600)
+
+
+def drawn(seed: int, length: int = 3_000) -> list[int]:
+    rng = random.Random(seed)
+    return [rng.randrange(1 << 24) for _ in range(length)]

@@ -7,6 +7,7 @@ from itertools import takewhile
 
 from harness.checker.anomalies.results import listed
 from harness.checker.raft.invariants.invariant import Invariant
+from harness.checker.raft.invariants.majority import majority
 from harness.core import findings
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
@@ -64,7 +65,7 @@ class PreVote(Invariant):
         if role != "candidate" or len(voters) == 1:
             return
         self.candidacies += 1
-        election = _Election(t, node.name, term, len(voters) // 2 + 1, {node.name})
+        election = _Election(t, node.name, term, majority(len(voters)), {node.name})
         if term in self._unseen or self._may_be_seen(election):
             return
         self._unseen[term] = election
@@ -76,8 +77,6 @@ class PreVote(Invariant):
                 findings.NO_PRE_VOTE,
                 f"{names} started elections in terms {terms} without a pre-vote: no majority had "
                 "seen these terms.",
-                t,
-                node.name,
                 steps=tuple(
                     (it.at_ns, it.candidate, f"became candidate in term {it.term}") for it in found
                 ),

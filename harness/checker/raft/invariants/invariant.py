@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from harness.checker.anomalies.results import SHOWN
+from harness.checker.raft.saved import Saved
 from harness.core.verdict import Anomaly, Moment
 from harness.traces.node import NodeView
 from harness.traces.replay import Replay
@@ -33,6 +34,7 @@ class Invariant:
     description: ClassVar[str]
 
     cluster: Replay[NodeView]
+    saved: Saved
     unseen: frozenset[str]
     torn: frozenset[str]
     checked: int = 0
@@ -44,9 +46,8 @@ class Invariant:
         self,
         kind: str,
         sentence: str,
-        t: int,
-        node: str,
         *,
+        at: tuple[int, str] | None = None,
         index: int | None = None,
         steps: Sequence[Step] = (),
         entry: tuple[int, int] | None = None,
@@ -54,9 +55,12 @@ class Invariant:
     ) -> None:
         """Records a violation. ``entry`` is the (index, term) of the log entry that it is about.
 
+        ``at`` is its time and its node. The default is those of the current line.
+
         Pass ``unless`` if the violation is that an event of another node is missing. It returns
-        whether the event has arrived, and is called after all events that may be before ``t``.
+        whether the event has arrived, and is called after all events that may be earlier.
         """
+        t, node = at or self.cluster.current
         anomaly = None
         if len(self.found) < SHOWN:
             anomaly = Anomaly(

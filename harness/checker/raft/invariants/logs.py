@@ -11,22 +11,12 @@ from dataclasses import dataclass, field
 
 from harness.checker.anomalies.results import counted
 from harness.checker.raft.invariants.invariant import Invariant, Step
+from harness.checker.raft.saved import Elected
 from harness.core import findings
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
 
 
-@dataclass(frozen=True, slots=True)
-class Link:
-    """An entry when it was first seen on a disk: its checksum, and the previous entry's term."""
-
-    sum: str
-    before: int | None
-    node: str
-    t: int
-
-
-@dataclass(slots=True)
 class LogMatching(Invariant):
     """Entries with the same index and term are the same, and so are all entries before them.
 
@@ -37,63 +27,28 @@ class LogMatching(Invariant):
     name = "log-matching"
     description = "If two logs have the same entry at an index, all entries before it are equal."
 
-    links: dict[tuple[int, int], Link] = field(default_factory=dict)
-
     def after_boot(self, t: int, node: NodeView, _line: Fields) -> None:
         """Checks the entries that a server has read from its disk."""
-        self.wrote(t, node, node.log.base + 1)
+        self.after_durable(t, node, {"from": node.log.base + 1})
 
     def after_durable(self, t: int, node: NodeView, line: Fields) -> None:
         """Checks the entries that a node has written."""
-        self.wrote(t, node, line["from"])
-
-    def wrote(self, t: int, node: NodeView, start: int) -> None:
-        """Compares a node's entries from ``start`` on with the same entries on other disks."""
-        log, links, name = node.log, self.links, node.name
-        before = log.term(start - 1)
-        first = log.base + 1
+        log, name, start = node.log, node.name, line["from"]
         self.checked += log.last - start + 1
-        for place in range(start - first, len(log.terms)):
-            term, content = log.terms[place], log.sums[place]
-            link = links.get((first + place, term))
-            if link is None:
-                links[first + place, term] = Link(content, before, name, t)
-            elif link.sum != content or link.before != before:
-                self._differs(t, name, first + place, term, Link(content, before, name, t), link)
-            before = term
-        if "" in log.sums[start - first :]:
+        if "" in log.sums[start - log.base - 1 :]:
             self.lacks = "traces of version 1 do not contain checksums of the entries"
-
-    def _differs(self, t: int, name: str, index: int, term: int, new: Link, known: Link) -> None:
-        entry = f"entry {index} of term {term}"
-        where = "before" if known.node == name else f"on {known.node}"
-        if new.sum != known.sum and new.sum and known.sum:
-            sentence = f"{entry.capitalize()} has a different content on {name} than {where}."
-        elif new.before is None or known.before is None:
-            if known.before is None:
-                self.links[index, term] = new
-            return
-        elif new.before != known.before:
-            sentence = (
-                f"{entry.capitalize()} follows an entry of term {new.before} on {name}, but "
-                f"followed one of term {known.before} {where}."
-            )
-        else:
-            return
-        steps = ((known.t, known.node, f"wrote {entry}"), (t, name, "wrote a different one"))
-        self.report(findings.LOGS_DO_NOT_MATCH, sentence, t, name, steps=steps)
-
-    def lineage(self, index: int, term: int, until: int) -> int | None:
-        """The term of entry ``until`` in the logs that contain the later entry (index, term).
-
-        It is the same in all of these logs. None if it is unknown.
-        """
-        term_here: int | None = term
-        while index > until and term_here is not None:
-            link = self.links.get((index, term_here))
-            term_here = None if link is None else link.before
-            index -= 1
-        return term_here
+        for index, term, known, new in self.saved.mismatches:
+            entry = f"entry {index} of term {term}"
+            where = "before" if known.node == name else f"on {known.node}"
+            if known.sum_differs(new.sum):
+                sentence = f"{entry.capitalize()} has a different content on {name} than {where}."
+            else:
+                sentence = (
+                    f"{entry.capitalize()} follows an entry of term {new.before} on {name}, but "
+                    f"followed one of term {known.before} {where}."
+                )
+            steps = ((known.t, known.node, f"wrote {entry}"), (t, name, "wrote a different one"))
+            self.report(findings.LOGS_DO_NOT_MATCH, sentence, steps=steps)
 
     def words(self) -> str:
         """Says what was checked: ``120 entries on disks``."""
@@ -114,18 +69,6 @@ class Commitment:
         return self.t, self.node, f"committed entry {index} of term {self.term}"
 
 
-@dataclass(frozen=True, slots=True)
-class Elected:
-    """The log of a leader when it was elected."""
-
-    term: int
-    node: str
-    t: int
-    snapshot: int
-    last: int
-    last_term: int
-
-
 @dataclass(slots=True)
 class LeaderCompleteness(Invariant):
     """Committed entries never change.
@@ -144,10 +87,8 @@ class LeaderCompleteness(Invariant):
     name = "leader-completeness"
     description = "A committed entry never changes, and every later leader has it."
 
-    matching: LogMatching = field(kw_only=True)
     entries: dict[int, Commitment] = field(default_factory=dict)
     top: int = 0
-    leaders: list[Elected] = field(default_factory=list)
 
     def after_commit(self, t: int, node: NodeView, line: Fields) -> None:
         """Checks a new commit index, or the index of a new snapshot."""
@@ -184,7 +125,7 @@ class LeaderCompleteness(Invariant):
                 break
             self.entries[at] = Commitment(term_here, settled, node.name, t)
             first = at
-            before = self.matching.lineage(at, term_here, at - 1)
+            before = self.saved.lineage(at, term_here, at - 1)
             if before is None:
                 break
             at, term_here = at - 1, before
@@ -199,7 +140,7 @@ class LeaderCompleteness(Invariant):
         )
         steps = (known.step(index), (t, node.name, f"committed entry {index} of term {term}"))
         kind = findings.COMMITTED_ENTRY_CHANGED
-        self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))
+        self.report(kind, sentence, steps=steps, entry=(index, known.term))
 
     def on_boot(self, t: int, node: NodeView, line: Fields) -> None:
         """Reports a violation if a restarted server no longer has a committed entry on its disk.
@@ -219,7 +160,7 @@ class LeaderCompleteness(Invariant):
                     f"{node.name} restarted without entry {index}, which was committed and on its "
                     "disk."
                 )
-                self.report(findings.COMMITTED_ENTRY_FORGOTTEN, sentence, t, node.name)
+                self.report(findings.COMMITTED_ENTRY_FORGOTTEN, sentence)
                 return
 
     def after_role(self, t: int, node: NodeView, _line: Fields) -> None:
@@ -230,8 +171,6 @@ class LeaderCompleteness(Invariant):
         if node.role != "leader":
             return
         log, term = node.log, node.term
-        leader = Elected(term, node.name, t, log.snapshot, log.last, node.end[0])
-        self.leaders.append(leader)
         self.checked += 1
         missing = None
         for index in range(self.top, log.snapshot, -1):
@@ -242,7 +181,7 @@ class LeaderCompleteness(Invariant):
                 break  # by log matching, all earlier entries match too
             missing = index
         if missing is not None:
-            self._lacks(t, leader, missing)
+            self._lacks(t, self.saved.elections[-1], missing)
 
     def _look_back(self, t: int, index: int, settled: int) -> None:
         """Checks whether past leaders had an entry that is now known to be committed.
@@ -250,11 +189,11 @@ class LeaderCompleteness(Invariant):
         It was committed in term ``settled``, so all leaders of later terms must have it.
         """
         known = self.entries[index]
-        for leader in self.leaders:
+        for leader in self.saved.elections:
             if leader.term <= settled or index <= leader.snapshot:
                 continue
-            term_there = self.matching.lineage(leader.last, leader.last_term, index)
-            if index > leader.last or term_there not in (None, known.term):
+            last_term, last = leader.end
+            if index > last or self.saved.lineage(last, last_term, index) not in (None, known.term):
                 self._lacks(t, leader, index)
 
     def _lacks(self, t: int, leader: Elected, index: int) -> None:
@@ -266,7 +205,7 @@ class LeaderCompleteness(Invariant):
         )
         steps = (known.step(index), (leader.t, leader.node, f"became leader of term {leader.term}"))
         kind, lacking = findings.LEADER_LACKS_A_COMMITTED_ENTRY, (index, known.term)
-        self.report(kind, sentence, t, leader.node, steps=sorted(steps), entry=lacking)
+        self.report(kind, sentence, at=(t, leader.node), steps=sorted(steps), entry=lacking)
 
     def on_durable(self, t: int, node: NodeView, line: Fields) -> None:
         """Reports a violation if a node removes an entry that it regards as committed."""
@@ -280,10 +219,10 @@ class LeaderCompleteness(Invariant):
                 sentence = f"{node.name} removed {entry}, although it knew that it was committed."
                 steps = (known.step(index), (t, node.name, "removed it"))
                 kind = findings.COMMITTED_ENTRY_WAS_DROPPED
-                self.report(kind, sentence, t, node.name, steps=steps, entry=(index, known.term))
+                self.report(kind, sentence, steps=steps, entry=(index, known.term))
                 return
 
     def words(self) -> str:
         """Says what was checked: ``120 committed entries and 3 elections``."""
         entries = f"{len(self.entries):,} committed entries"
-        return f"{entries} and {counted(len(self.leaders), 'election')}"
+        return f"{entries} and {counted(len(self.saved.elections), 'election')}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
 from harness.checker.anomalies.results import counted, listed
@@ -35,18 +35,18 @@ class MajorityCommit(Invariant):
 
     def on_ack(self, t: int, node: NodeView, line: Fields) -> None:
         """Checks an acknowledgement."""
-        self.acknowledged(t, node, line["index"], line["term"])
+        self.acknowledged(node, line["index"], line["term"])
         if line.get("client") is not None:
             self.answered(t, node, line["index"], (line["client"], line.get("seq")))
 
-    def acknowledged(self, t: int, node: NodeView, index: int, term: int) -> None:
+    def acknowledged(self, node: NodeView, index: int, term: int) -> None:
         """Reports a violation if an entry is not on the disks of a majority.
 
         Called before a node acknowledges the write of this entry.
         """
         self.checked += 1
         having = self._having(index, term)
-        tried = quorums(node, index) or [tuple(self.cluster.nodes)]
+        tried = quorums(node, index, self.cluster.nodes)
         if self._is_majority(having, tried):
             return
         voters = tried[-1]
@@ -59,8 +59,6 @@ class MajorityCommit(Invariant):
         self.report(
             findings.ACKNOWLEDGED_TOO_EARLY,
             sentence,
-            t,
-            node.name,
             index=index,
             entry=(index, term),
             unless=lambda: self._is_majority(
@@ -81,22 +79,22 @@ class MajorityCommit(Invariant):
                 for at, who, (client, number) in ((since, name, first), (t, node.name, write))
             )
             sentence = f"Two writes were acknowledged as entry {index}, so one of them is lost."
-            self.report(findings.TWO_WRITES_IN_ONE_PLACE, sentence, t, node.name, steps=steps)
+            self.report(findings.TWO_WRITES_IN_ONE_PLACE, sentence, steps=steps)
 
     def _having(self, index: int, term: int) -> list[str]:
         return [name for name, one in self.cluster.nodes.items() if one.had(index, term)]
 
     def _is_majority(self, having: Sequence[str], tried: Sequence[Sequence[str]]) -> bool:
         lacking = self.cluster.nodes.keys() - self.unseen - {*having}
-        return any(2 * sum(it not in lacking for it in voters) > len(voters) for voters in tried)
+        return any(is_majority({*voters} - lacking, voters) for voters in tried)
 
     def words(self) -> str:
         """Says what was checked: ``120 acknowledgements``."""
         return counted(self.checked, "acknowledgement")
 
 
-def quorums(node: NodeView, index: int) -> Sequence[tuple[str, ...]]:
-    """The voters of each configuration that may have committed ``index``. Empty if none is known.
+def quorums(node: NodeView, index: int, nodes: Collection[str]) -> Sequence[tuple[str, ...]]:
+    """The voters of each configuration that may have committed ``index``, or else all ``nodes``.
 
     The first configuration is the last one in the log up to ``index``. All later ones in the log of
     ``node`` are included too, because a node uses a configuration as soon as it is in the log
@@ -104,4 +102,14 @@ def quorums(node: NodeView, index: int) -> Sequence[tuple[str, ...]]:
     """
     configs = node.configs
     first = max((place for place, (at, _) in enumerate(configs) if at <= index), default=0)
-    return [voters for _, voters in configs[first:]]
+    return [voters for _, voters in configs[first:]] or [tuple(nodes)]
+
+
+def majority(voters: int) -> int:
+    """The size of the smallest majority."""
+    return voters // 2 + 1
+
+
+def is_majority(nodes: set[str], *configs: Collection[str]) -> bool:
+    """Whether ``nodes`` include more than half of the voters of one of the configurations."""
+    return any(len(nodes.intersection(voters)) >= majority(len(voters)) for voters in configs)

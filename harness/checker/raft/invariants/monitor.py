@@ -11,6 +11,7 @@ from harness.checker.raft.invariants.logs import LeaderCompleteness, LogMatching
 from harness.checker.raft.invariants.majority import MajorityCommit
 from harness.checker.raft.invariants.states import StateMachineSafety
 from harness.checker.raft.invariants.terms import MonotonicState, OneLeader
+from harness.checker.raft.saved import Saved
 from harness.traces.node import NodeView
 from harness.traces.replay import Replay
 
@@ -30,17 +31,16 @@ class InvariantMonitor(Replay[NodeView]):
         uncertainty_ns: int = 0,
     ) -> None:
         super().__init__({name: NodeView(name) for name in nodes}, origin_ns, uncertainty_ns)
-        run = self, frozenset(unseen), frozenset(torn)
-        self._majority, self._matching = MajorityCommit(*run), LogMatching(*run)
-        self._completeness = LeaderCompleteness(*run, matching=self._matching)
+        self._saved = Saved()
+        run = self, self._saved, frozenset(unseen), frozenset(torn)
+        self._majority, self._completeness = MajorityCommit(*run), LeaderCompleteness(*run)
         self._states = StateMachineSafety(*run)
-        # Log matching must see a line before leader completeness, which uses its links.
         ordered = (
-            *(self._majority, OneLeader(*run), self._matching, self._completeness),
+            *(self._majority, OneLeader(*run), LogMatching(*run), self._completeness),
             *(self._states, MonotonicState(*run), PreVote(*run)),
         )
         self.invariants: Mapping[str, Invariant] = {it.name: it for it in ordered}
-        self.watch(*ordered)
+        self.watch(self._saved, *ordered)
 
     def silent(self) -> list[str]:
         """The nodes whose trace has no line so far."""
@@ -54,12 +54,12 @@ class InvariantMonitor(Replay[NodeView]):
         """
         found = []
         first: dict[str, int] = {}
-        writes, links = self._majority.writes, self._matching.links
+        writes = self._majority.writes
         for index, entry in sorted(self._completeness.entries.items()):
-            link = links.get((index, entry.term))
-            if link is None or not link.sum.strip("0"):
+            checksum = self._saved.checksum(index, entry.term)
+            if not checksum.strip("0"):
                 continue
-            before = first.setdefault(link.sum, index)
+            before = first.setdefault(checksum, index)
             # Requests without the number of a client may be equal and still be different requests.
             if before != index and (before in writes or index in writes):
                 found.append((before, index))

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from harness.checker.anomalies.results import counted, listed
 from harness.checker.raft.invariants.invariant import Invariant
+from harness.checker.raft.saved import State
 from harness.core import findings
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
@@ -26,7 +27,6 @@ class StateMachineSafety(Invariant):
     name = "state-machine-safety"
     description = "Nodes that applied the same log entries have the same state."
 
-    states: dict[int, tuple[str, str, int]] = field(default_factory=dict)
     finals: dict[str, tuple[int, str, int]] = field(default_factory=dict)
     configs: dict[int, tuple[tuple[int, tuple[str, ...]], str, int]] = field(default_factory=dict)
 
@@ -48,19 +48,16 @@ class StateMachineSafety(Invariant):
         """
         self.checked += 1
         self.finals[node.name] = index, state, t
-        known, first, since = self.states.setdefault(index, (state, node.name, t))
-        if known == state:
+        first = self.saved.other_state(index, own := State(state, node.name, t))
+        if first is None:
             return
-        if first == node.name:
-            sentence = f"{first} has a different state after entry {index} than before."
+        if first.node == node.name:
+            sentence = f"{first.node} has a different state after entry {index} than before."
         else:
-            sentence = f"{first} and {node.name} have different states after entry {index}."
-        steps = (
-            (since, first, f"applied entry {index}: state {known}"),
-            (t, node.name, f"applied entry {index}: state {state}"),
-        )
-        kind = findings.DIFFERENT_STATES_AT_ONE_INDEX
-        self.report(kind, sentence, t, node.name, steps=steps)
+            sentence = f"{first.node} and {node.name} have different states after entry {index}."
+        did = f"applied entry {index}: state"
+        steps = [(shown.t, shown.node, f"{did} {shown.fingerprint}") for shown in (first, own)]
+        self.report(findings.DIFFERENT_STATES_AT_ONE_INDEX, sentence, steps=steps)
 
     def configured(self, t: int, node: NodeView, index: int) -> None:
         """Checks that all nodes have the same voters after they applied entry ``index``.
@@ -84,7 +81,7 @@ class StateMachineSafety(Invariant):
                     f"{name} and {node.name} have different configurations after entry {index}: "
                     f"those of the entries {config[0]} and {at}, which have the same voters."
                 )
-            self.report(findings.DIFFERENT_VOTERS_AT_ONE_INDEX, sentence, t, node.name, steps=steps)
+            self.report(findings.DIFFERENT_VOTERS_AT_ONE_INDEX, sentence, steps=steps)
 
     def finish(self) -> None:
         """Compares the last states of all nodes, after the end of the traces."""
@@ -98,13 +95,12 @@ class StateMachineSafety(Invariant):
                 self.report(
                     findings.FINAL_STATES_DIFFER,
                     f"{listed(list(states))} ended at entry {index} with different states: {held}.",
-                    self.finals[last][2],
-                    last,
+                    at=(self.finals[last][2], last),
                 )
 
     def words(self) -> str:
         """Says what was checked: ``30 states at 12 indices``."""
-        return f"{counted(self.checked, 'state')} at {len(self.states):,} indices"
+        return f"{counted(self.checked, 'state')} at {len(self.saved.states):,} indices"
 
 
 def _config_words(index: int, voters: tuple[str, ...]) -> str:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from harness.checker.anomalies.results import counted
 from harness.checker.raft.invariants.invariant import Invariant
+from harness.checker.raft.invariants.majority import is_majority
 from harness.core import findings
 from harness.traces.node import NodeView
 from harness.traces.shapes import Fields
@@ -14,7 +16,34 @@ Vote = tuple[int, str | None]
 """A term, and the vote in it."""
 
 
-@dataclass(slots=True)
+_GROWING = {
+    "role": (findings.TERM_WENT_BACK, "{} went from term {} back to term {}."),
+    "commit": (findings.COMMIT_INDEX_WENT_BACK, "The commit index of {} went from {} back to {}."),
+    "apply": (findings.STATE_WENT_BACK, "The applied index of {} went from {} back to {}."),
+}
+"""An event → the finding and the sentence for a :func:`decrease`."""
+
+
+def decrease(node: NodeView, line: Fields) -> tuple[int, int] | None:
+    """The old and the new term or index, if a ``role``, ``commit`` or ``apply`` line lowers it."""
+    old = {"role": node.term, "commit": node.commit, "apply": node.applied}[line["e"]]
+    new = line["term" if line["e"] == "role" else "index"]
+    return (old, new) if new < old else None
+
+
+def newer_term(boot: Fields, terms: Iterable[int]) -> int | None:
+    """The highest of the terms of some entries, if a server starts in a lower term."""
+    return max((term for term in terms if term > boot["term"]), default=None)
+
+
+def went_back(kept: Vote, line: Fields) -> str | None:
+    """The finding if a ``boot`` or ``vote`` line takes back a saved term or vote."""
+    term, vote = kept
+    if line["term"] == term and vote not in (None, line["vote"]):
+        return findings.VOTE_CHANGED
+    return findings.TERM_WENT_BACK if line["term"] < term else None
+
+
 class OneLeader(Invariant):
     """Each term has at most one leader, which has the durable votes of a majority.
 
@@ -28,50 +57,33 @@ class OneLeader(Invariant):
     name = "one-leader"
     description = "A term has at most one leader."
 
-    leaders: dict[int, tuple[str, int]] = field(default_factory=dict)
-    votes: dict[tuple[int, str], set[str]] = field(default_factory=dict)
-    """(term, candidate) → the nodes with a vote for it on disk."""
-
-    def after_vote(self, _t: int, node: NodeView, _line: Fields) -> None:
-        """Records a vote that a node has saved on its disk."""
-        if node.kept_vote is not None:
-            self.votes.setdefault((node.kept_term, node.kept_vote), set()).add(node.name)
-
-    after_boot = after_vote
-
     def after_role(self, t: int, node: NodeView, _line: Fields) -> None:
         """Checks that a new leader has a majority of the votes, and is the only one in its term."""
         if node.role != "leader":
             return
-        term = node.term
-        voters = node.configs[-1][1] if node.configs else ()
+        term, votes = node.term, self.saved.votes
+        voters = self.saved.elections[-1].voters
 
-        def voted() -> int:
-            later = {it.name for it in self.cluster.nodes.values() if it.kept_term > term}
-            later = later.difference(*(self.votes.get((term, it), ()) for it in voters))
-            return len({*voters} & (self.votes.get((term, node.name), set()) | self.unseen | later))
+        def voted() -> set[str]:
+            later = {name for name, other in self.cluster.nodes.items() if other.kept_term > term}
+            later = later.difference(*(votes[term, candidate] for candidate in voters))
+            return {*voters} & (votes[term, node.name] | self.unseen | later)
 
-        def has_majority() -> bool:
-            return 2 * voted() > len(voters)
-
-        if voters and not has_majority():
-            votes = f"{voted()} of {len(voters)} votes on disk"
-            sentence = f"{node.name} became leader of term {term} with {votes}."
+        if voters and not is_majority(voted(), voters):
+            share = f"{len(voted())} of {len(voters)} votes on disk"
+            sentence = f"{node.name} became leader of term {term} with {share}."
             kind = findings.LEADER_WITHOUT_A_MAJORITY
-            self.report(kind, sentence, t, node.name, unless=has_majority)
-        first, since = self.leaders.setdefault(term, (node.name, t))
-        self.checked = len(self.leaders)
-        if first != node.name:
-            steps = tuple(
-                (at, name, f"became leader of term {term}")
-                for name, at in ((first, since), (node.name, t))
-            )
-            sentence = f"{first} and {node.name} were both leader in term {term}."
-            self.report(findings.TWO_LEADERS_IN_ONE_TERM, sentence, t, node.name, steps=steps)
+            self.report(kind, sentence, unless=lambda: is_majority(voted(), voters))
+        self.checked = len(self.saved.leaders)
+        if first := self.saved.other_leader(term, node.name):
+            did = f"became leader of term {term}"
+            steps = (first.t, first.node, did), (t, node.name, did)
+            sentence = f"{first.node} and {node.name} were both leader in term {term}."
+            self.report(findings.TWO_LEADERS_IN_ONE_TERM, sentence, steps=steps)
 
     def words(self) -> str:
         """Says what was checked: ``12 terms with a leader``."""
-        return f"{counted(len(self.leaders), 'term')} with a leader"
+        return f"{counted(self.checked, 'term')} with a leader"
 
 
 @dataclass(slots=True)
@@ -94,7 +106,7 @@ class MonotonicState(Invariant):
     led: dict[str, int] = field(default_factory=dict)
     """Node → the last term that it has led since it saved a term."""
 
-    def on_boot(self, t: int, node: NodeView, line: Fields) -> None:
+    def on_boot(self, _t: int, node: NodeView, line: Fields) -> None:
         """Checks the term and the vote that a server read from its disk when it started.
 
         The term must not be lower than that of an entry in the log.
@@ -102,65 +114,50 @@ class MonotonicState(Invariant):
         self.checked += 1
         kept = self._take_promise(node)
         kept = (0, None) if node.has_new_disk(line) else kept
-        term, newest = line["term"], max((term for _, _, term in line["log"]), default=0)
-        if kept[0] <= term < newest:
+        term, newest = line["term"], newer_term(line, (term for _, _, term in line["log"]))
+        if newest and kept[0] <= term:
             sentence = (
                 f"{node.name} restarted in term {term}, but its log has entries of term {newest}."
             )
-            self.report(findings.TERM_WENT_BACK, sentence, t, node.name)
+            self.report(findings.TERM_WENT_BACK, sentence)
         else:
-            self._check_saved(t, node, line, kept, "restarted in")
+            self._check_saved(node, line, kept, "restarted in")
 
-    def on_vote(self, t: int, node: NodeView, line: Fields) -> None:
+    def on_vote(self, _t: int, node: NodeView, line: Fields) -> None:
         """Checks the term and the vote that a node saved."""
         self.checked += 1
-        self._check_saved(t, node, line, self._take_promise(node), "saved")
+        self._check_saved(node, line, self._take_promise(node), "saved")
 
     def _take_promise(self, node: NodeView) -> Vote:
         """What a node must remember. A leader has saved its term, even if the trace lacks this."""
         led = self.led.pop(node.name, node.kept_term)
         return (led, None) if led > node.kept_term else (node.kept_term, node.kept_vote)
 
-    def _check_saved(self, t: int, node: NodeView, line: Fields, kept: Vote, did: str) -> None:
+    def _check_saved(self, node: NodeView, line: Fields, kept: Vote, did: str) -> None:
         """Compares a term and a vote with those that the node had before."""
-        term, vote, (kept_term, kept_vote) = line["term"], line["vote"], kept
-        if term < kept_term:
-            sentence = f"{node.name} {did} term {term}, but had been in term {kept_term}."
-            self.report(findings.TERM_WENT_BACK, sentence, t, node.name)
-        elif term == kept_term and kept_vote not in (None, vote):
-            now = "no vote" if vote is None else f"a vote for {vote}"
-            sentence = (
-                f"{node.name} {did} term {term} with {now}, but had voted for {kept_vote} "
-                "in this term."
-            )
-            self.report(findings.VOTE_CHANGED, sentence, t, node.name)
+        if kind := went_back(kept, line):
+            how = f", but had been in term {kept[0]}"
+            if kind == findings.VOTE_CHANGED:
+                now = "no vote" if line["vote"] is None else f"a vote for {line['vote']}"
+                how = f" with {now}, but had voted for {kept[1]} in this term"
+            self.report(kind, f"{node.name} {did} term {line['term']}{how}.")
 
-    def on_role(self, t: int, node: NodeView, line: Fields) -> None:
-        """Reports a violation if a node goes back to an earlier term."""
-        self.checked += 1
-        term: int = line["term"]
-        if line["role"] == "leader":
-            self.led[node.name] = max(term, self.led.get(node.name, term))
-        if term < node.term:
-            sentence = f"{node.name} went from term {node.term} back to term {term}."
-            self.report(findings.TERM_WENT_BACK, sentence, t, node.name)
+    def after_role(self, _t: int, node: NodeView, _line: Fields) -> None:
+        """Notes a term that a node leads."""
+        if node.role == "leader":
+            self.led[node.name] = max(node.term, self.led.get(node.name, node.term))
 
-    def on_commit(self, t: int, node: NodeView, line: Fields) -> None:
-        """Reports a violation if a node's commit index goes back or is beyond its log."""
+    def _check_growth(self, _t: int, node: NodeView, line: Fields) -> None:
+        """Reports a violation if a term or an index goes back, or a commit is beyond the log."""
         self.checked += 1
-        if (index := line["index"]) < node.commit:
-            sentence = f"The commit index of {node.name} went from {node.commit} back to {index}."
-            self.report(findings.COMMIT_INDEX_WENT_BACK, sentence, t, node.name)
-        elif index > 0 and line["term"] == 0:
-            sentence = f"{node.name} committed entry {index}, which is not in its log."
-            self.report(findings.COMMIT_BEYOND_THE_LOG, sentence, t, node.name)
+        if numbers := decrease(node, line):
+            kind, sentence = _GROWING[line["e"]]
+            self.report(kind, sentence.format(node.name, *numbers))
+        elif line["e"] == "commit" and line["index"] > 0 and line["term"] == 0:
+            sentence = f"{node.name} committed entry {line['index']}, which is not in its log."
+            self.report(findings.COMMIT_BEYOND_THE_LOG, sentence)
 
-    def on_apply(self, t: int, node: NodeView, line: Fields) -> None:
-        """Reports a violation if the applied index of a node goes back."""
-        self.checked += 1
-        if (index := line["index"]) < node.applied:
-            sentence = f"The applied index of {node.name} went from {node.applied} back to {index}."
-            self.report(findings.STATE_WENT_BACK, sentence, t, node.name)
+    on_role = on_commit = on_apply = _check_growth
 
     def words(self) -> str:
         """Says what was checked: ``300 terms, votes and indices``."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from harness.checker.raft.rules.files import Files
+from harness.checker.raft.saved import Saved
 from harness.traces.node import DurableLog, NodeView
 from harness.traces.reader import TraceLine
 from harness.traces.replay import Replay
@@ -92,7 +93,6 @@ class Cluster(Replay[Node]):
     Attributes:
         has_messages: whether the traces contain the optional messages.
         top: the highest index that a leader has committed.
-        entries: (index, term) → the checksum, the previous entry's term and the first writer.
         configs: (index, term) of a configuration's entry → its voters, and when it was appended.
         committed_configs: the committed configurations, in order.
     """
@@ -101,7 +101,7 @@ class Cluster(Replay[Node]):
     leaders: dict[int, Leader] = field(default_factory=dict)
     commits: dict[int, Commit] = field(default_factory=dict)
     top: int = 0
-    entries: dict[tuple[int, int], tuple[str, int | None, str]] = field(default_factory=dict)
+    saved: Saved = field(default_factory=Saved)
     configs: dict[tuple[int, int], tuple[tuple[str, ...], int]] = field(default_factory=dict)
     committed_configs: list[Config] = field(default_factory=list)
 
@@ -122,7 +122,7 @@ class Cluster(Replay[Node]):
 
     def committed_sum(self, index: int) -> str:
         """The checksum of the committed entry at ``index``. Empty if it is unknown."""
-        return self.entries.get((index, self.committed_term(index) or 0), ("",))[0]
+        return self.saved.checksum(index, self.committed_term(index) or 0)
 
     def emptied(self, node: Node, names: Iterable[str]) -> list[str]:
         """Those of ``names`` that lost their disk after the configuration of ``node`` was made."""
@@ -140,7 +140,6 @@ class Cluster(Replay[Node]):
         """Notes what a server has found on its disk."""
         node.stepped_down = False
         node.files.started(node.log.snapshot, node.log.last)
-        self._note_entries(node, node.log.base + 1)
 
     def on_role(self, t: int, node: Node, line: Fields) -> None:
         """Notes a ``role`` line."""
@@ -183,21 +182,11 @@ class Cluster(Replay[Node]):
         node.files.replace_entries(first, last)
 
     def after_durable(self, t: int, node: Node, line: Fields) -> None:
-        """Notes new entries and configurations."""
-        self._note_entries(node, line["from"])
+        """Notes a new configuration."""
         if node.configs and node.configs[-1][0] >= line["from"]:
             index, voters = node.configs[-1]
             if leader := self.led_by(node.name, node.log.term(index) or 0):
                 self._note_config(t, (index, voters), leader.term)
-
-    def _note_entries(self, node: Node, first: int) -> None:
-        log = node.log
-        before = log.term(first - 1)
-        for place in range(first - log.base - 1, len(log.terms)):
-            term = log.terms[place]
-            entry = log.sums[place], before, node.name
-            self.entries.setdefault((log.base + 1 + place, term), entry)
-            before = term
 
     def on_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Notes a ``snapshot`` line."""

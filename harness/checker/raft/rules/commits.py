@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from harness.checker.raft.invariants.majority import quorums
+from harness.checker.raft.invariants.majority import is_majority, quorums
+from harness.checker.raft.invariants.terms import decrease
 from harness.checker.raft.rules.cluster import Node
 from harness.checker.raft.rules.properties import Rule
 from harness.checker.raft.rules.quorums import miscounted, share
@@ -55,7 +56,7 @@ class Commits(Rules):
     def on_commit(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a commit of a leader."""
         index, term = line["index"], line["term"]
-        if index < node.commit:
+        if decrease(node, line):
             self.report(Rule.COMMIT_GROWS, f"went from commit index {node.commit} to {index}.")
         # A leader that commits its own removal may record its new role first.
         if node.term not in self._led[node.name][-1:] or index <= self.cluster.top or not term:
@@ -77,7 +78,7 @@ class Commits(Rules):
 
     def _count(self, node: Node, index: int, term: int) -> None:
         cluster = self.cluster
-        tried = quorums(node, index) or [tuple(cluster.nodes)]
+        tried = quorums(node, index, cluster.nodes)
         voters = tried[-1]
 
         def having() -> set[str]:
@@ -86,16 +87,13 @@ class Commits(Rules):
             own = {node.name} if node.log.has(index, term) else set()
             return self._reached(node, term, CONFIRMED, index) | own
 
-        def is_majority(nodes: set[str]) -> bool:
-            return any(2 * len(nodes.intersection(it)) > len(it) for it in tried)
-
         had = having()
         lost = {*cluster.emptied(node, had)} if len(tried) == 1 else set()
         # A confirmation from before the loss of the disk counts.
         lost = {
             it for it in lost if not any(log.has(index, term) for log in cluster.nodes[it].lost)
         }
-        if is_majority(had - lost):
+        if is_majority(had - lost, *tried):
             return
         valid = (had - lost) & {*voters}
         earlier = (self._reached(node, it, CONFIRMED, index) for it in self._led[node.name][:-1])
@@ -107,7 +105,7 @@ class Commits(Rules):
             Rule.COMMIT_QUORUM,
             f"committed entry {index} of term {term} when {share(valid, voters)} {did}.",
             miscounted(others, valid, len(voters)),
-            unless=lambda: not cluster.has_messages and is_majority(had | having()),
+            unless=lambda: not cluster.has_messages and is_majority(had | having(), *tried),
         )
 
     def on_ack(self, _t: int, node: Node, line: Fields) -> None:
@@ -118,7 +116,7 @@ class Commits(Rules):
         voters = self.cluster.voters(node)
 
         def is_safe() -> bool:
-            return 2 * len(self._on_disk(index, term).intersection(voters)) > len(voters)
+            return is_majority(self._on_disk(index, term), voters)
 
         if not is_safe():
             did = f"acknowledged entry {index} while its commit index was {node.commit}, and "

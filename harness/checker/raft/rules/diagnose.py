@@ -150,7 +150,7 @@ def _stalled(record: RunRecord, anomaly: Anomaly, until: int) -> tuple[int, int]
 
 def replay(record: RunRecord, cluster: Cluster, rules: Sequence[Rules], until_ns: int) -> bool:
     """Passes the traces to the rules. Returns whether all lines up to a time were read."""
-    cluster.watch(*rules, cluster)
+    cluster.watch(cluster.saved, *rules, cluster)
     error, count, most = record.uncertainty_ns, 0, MOST_LINES
     end_ns, is_found = until_ns + 2 * error + STEP_NS, False
     try:

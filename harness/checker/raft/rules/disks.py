@@ -11,14 +11,16 @@ from harness.checker.explain.disk_faults import (
     destroys,
     fault_words,
 )
+from harness.checker.raft.invariants.terms import newer_term, went_back
 from harness.checker.raft.rules.cluster import Node
 from harness.checker.raft.rules.elections import ballot
 from harness.checker.raft.rules.file_mistakes import losses, whereabouts
 from harness.checker.raft.rules.leaders import failed_transfer
 from harness.checker.raft.rules.properties import Rule
 from harness.checker.raft.rules.rule import Hint, Rules, hint, span
+from harness.core import findings
 from harness.core.faults import Effect
-from harness.traces.node import SUM, DurableLog, log_at_boot
+from harness.traces.node import DurableLog, log_at_boot
 from harness.traces.shapes import Fields
 
 
@@ -41,8 +43,8 @@ class Disks(Rules):
         self._unsynced_votes.discard(node.name)
 
     def on_durable(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes removed entries, and checks that new ones have the same content as elsewhere."""
-        log, first, sums = node.log, line["from"], line.get("sums", "")
+        """Notes removed entries, and checks that new ones leave no gap."""
+        log, first = node.log, line["from"]
         self._unsynced.pop(node.name, None)
         if first > log.last + 1:
             self.report(Rule.NO_GAPS, f"wrote entry {first} directly after entry {log.last}.")
@@ -53,18 +55,15 @@ class Disks(Rules):
                 self.report(Rule.LOG_MATCHING, did)
         for index in range(max(first, log.base + 1), log.last + 1):
             self._removed[node.name].add((index, log.term(index) or 0))
-        for start, last, term in line["log"] if sums else ():
-            for index in range(start, last + 1):
-                known = self.cluster.entries.get((index, term))
-                if known and known[0] and not sums.startswith(known[0], (index - first) * SUM):
-                    self._other_content(node, index, term, known[2])
 
-    def _other_content(self, node: Node, index: int, term: int, writer: str) -> None:
-        did = f"wrote entry {index} of term {term} with another content than {writer} had before."
-        if leader := self.cluster.led_by(node.name, term):
-            self.report(Rule.APPEND_ONLY, did, failed_transfer(leader))
-        else:
-            self.report(Rule.LOG_MATCHING, did)
+    def after_durable(self, _t: int, node: Node, _line: Fields) -> None:
+        """Explains new entries that have another content than elsewhere."""
+        for index, term, known, new in self.cluster.saved.mismatches:
+            if known.sum_differs(new.sum):
+                leader, entry = self.cluster.led_by(node.name, term), f"{index} of term {term}"
+                did = f"wrote entry {entry} with another content than {known.node} had before."
+                rule = Rule.APPEND_ONLY if leader else Rule.LOG_MATCHING
+                self.report(rule, did, failed_transfer(leader) if leader else ())
 
     def on_snapshot(self, _t: int, node: Node, line: Fields) -> None:
         """Checks the index and the term of a snapshot."""
@@ -123,27 +122,25 @@ class Disks(Rules):
             yield Rule.SAME_LOG, other
         if self._has_lost_entries(node, log):
             yield Rule.DURABLE_LOG, f"started without {span(log.last + 1, node.log.last)}."
-        term, did = line["term"], f"started with {ballot(line['term'], line['vote'])}, although"
-        saved = f"{did} it had saved {ballot(node.kept_term, node.kept_vote)}."
-        if term < node.kept_term:
-            yield Rule.DURABLE_TERM, saved
-        elif term == node.kept_term and node.kept_vote not in (None, line["vote"]):
-            yield Rule.DURABLE_VOTE, saved
-        elif log.terms and term < log.terms[-1]:
-            yield Rule.DURABLE_TERM, f"{did} its log has entries of term {log.terms[-1]}."
+        did = f"started with {ballot(line['term'], line['vote'])}, although"
+        if kind := went_back((node.kept_term, node.kept_vote), line):
+            rule = Rule.DURABLE_VOTE if kind == findings.VOTE_CHANGED else Rule.DURABLE_TERM
+            yield rule, f"{did} it had saved {ballot(node.kept_term, node.kept_vote)}."
+        elif newest := newer_term(line, log.terms[-1:]):
+            yield Rule.DURABLE_TERM, f"{did} its log has entries of term {newest}."
 
     def _other_entries(self, node: Node, log: DurableLog) -> Iterator[str]:
         leader = self.cluster.leaders.get(node.term)
         for index, term in enumerate(log.terms, log.base + 1):
-            known, before, _ = self.cluster.entries.get((index, term), ("", None, ""))
-            did, previous = f"started with entry {index} of term {term}", log.term(index - 1)
+            known = self.cluster.saved.entries.get((index, term))
+            did, ours = f"started with entry {index} of term {term}", log.term(index - 1)
             back = node.log.term(index) != term and (index, term) in self._removed[node.name]
             if back and leader is not None and leader.term_at(index) not in (None, term):
                 yield f"{did}, which it had removed."
-            elif known and log.sums[index - log.base - 1] not in ("", known):
+            elif known and known.sum_differs(log.sums[index - log.base - 1]):
                 yield f"{did}, but with another content than it had written."
-            elif None not in (before, previous) and before != previous:
-                yield f"{did} after one of term {previous}, but it follows one of term {before}."
+            elif known and known.before_differs(ours):
+                yield f"{did} after one of term {ours}, but it follows one of term {known.before}."
 
     def _has_lost_entries(self, node: Node, log: DurableLog) -> bool:
         first, leader = log.last + 1, self.cluster.leaders.get(node.term)

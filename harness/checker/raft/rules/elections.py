@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+from harness.checker.raft.invariants.majority import is_majority
+from harness.checker.raft.invariants.terms import decrease, went_back
 from harness.checker.raft.rules.cluster import Node
 from harness.checker.raft.rules.properties import Rule
 from harness.checker.raft.rules.quorums import miscounted, share
 from harness.checker.raft.rules.rule import Rules, hint, names
+from harness.core import findings
 from harness.traces.shapes import Fields
 
 
@@ -15,8 +18,6 @@ class Elections(Rules):
     """A node votes once in a term and only for a current log. A leader has a majority."""
 
     def _start(self) -> None:
-        self._saved: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
-        """(term, candidate) → the nodes that have saved a vote for it."""
         self._granted: defaultdict[tuple[int, str], list[str]] = defaultdict(list)
         """(term, candidate) → the sender of each vote that it has received."""
         self._others: defaultdict[tuple[int, str], dict[str, set[str]]] = defaultdict(dict)
@@ -33,27 +34,21 @@ class Elections(Rules):
         """(node, term, candidate) for each candidate or leader that a node has heard of."""
         self._transfers: set[tuple[int, str]] = set()
         """(term, candidate) for each election that a leader had asked for."""
-        self._voters: dict[int, tuple[str, ...]] = {}
 
-    def on_boot(self, _t: int, node: Node, line: Fields) -> None:
-        """Notes the vote on the disk."""
+    def on_boot(self, _t: int, node: Node, _line: Fields) -> None:
+        """Forgets what a node had only in memory."""
         self._newer.pop(node.name, None)
-        if line["vote"] is not None:
-            self._saved[line["term"], line["vote"]].add(node.name)
 
     def on_vote(self, _t: int, node: Node, line: Fields) -> None:
         """Checks a vote that a node has saved."""
-        term, vote = line["term"], line["vote"]
-        did = (
-            f"saved {ballot(term, vote)}. Before, it had {ballot(node.kept_term, node.kept_vote)}."
-        )
+        term, vote, kept = line["term"], line["vote"], (node.kept_term, node.kept_vote)
+        did = f"saved {ballot(term, vote)}. Before, it had {ballot(*kept)}."
         hints = hint("transfer", (term, vote) in self._transfers, "The election was a transfer.")
-        if term == node.kept_term and node.kept_vote not in (None, vote):
+        if went_back(kept, line) == findings.VOTE_CHANGED:
             self.report(Rule.ONE_VOTE, did, hints)
         if vote is None:
             return
-        self._saved[term, vote].add(node.name)
-        is_new = (term, vote) != (node.kept_term, node.kept_vote)
+        is_new = (term, vote) != kept
         if is_new and self.cluster.has_messages and (node.name, term, vote) not in self._asked:
             self.report(Rule.VOTE_ON_REQUEST, did)
         end = self._ends.get((term, vote))
@@ -91,7 +86,7 @@ class Elections(Rules):
         """Checks that a vote is on disk before it is sent."""
         term, kept = line["term"], ballot(node.kept_term, node.kept_vote)
         for to in () if line["pre"] or node.kept_term > term else line["to"]:
-            if node.name not in self._saved[term, to]:
+            if node.name not in self.cluster.saved.votes[term, to]:
                 self.report(Rule.SAVE_VOTE, f"sent {ballot(term, to)}, but its disk had {kept}.")
 
     def got_vote_ok(self, _t: int, node: Node, line: Fields) -> None:
@@ -115,7 +110,7 @@ class Elections(Rules):
         """Checks a change of the role or the term."""
         term, role = line["term"], line["role"]
         self._newer.pop(node.name, None)
-        if term < node.term:
+        if decrease(node, line):
             self.report(Rule.TERM_GROWS, f"went from term {node.term} to term {term}.")
         elif role == "candidate":
             self._asked.add((node.name, term, node.name))
@@ -131,16 +126,14 @@ class Elections(Rules):
         lost = cluster.emptied(node, voters)
 
         def votes() -> set[str]:
-            return {node.name, *(self._granted if cluster.has_messages else self._saved)[key]}
+            known = self._granted if cluster.has_messages else cluster.saved.votes
+            return {node.name, *known[key]}
 
         def valid() -> set[str]:
             unseen = {it for it in voters if it not in self.record.traces}
             return (votes() | unseen) & {*voters} - {*lost}
 
-        def has_majority() -> bool:
-            return 2 * len(valid()) > len(voters)
-
-        if not has_majority():
+        if not (has_won := is_majority(valid(), voters)):
             others = {"no-voter": votes() - {*voters}, "emptied": votes() & {*lost}}
             # The first pre-votes have made it a candidate, so only later ones are suspect.
             others["pre-vote"] = {*self._pre_votes[key][len(voters) // 2 :]}
@@ -148,10 +141,9 @@ class Elections(Rules):
             twice = {it for it in valid() if self._granted[key].count(it) > 1}
             hints += hint("twice", twice, f"The vote of {names(twice)} had arrived more than once.")
             did = f"became leader of term {term} with the votes of {share(valid(), voters)}."
-            self.report(Rule.ELECTION_QUORUM, did, hints, unless=has_majority)
-        first = self._voters.setdefault(term, voters)
-        other = cluster.leaders.get(term)
-        if other and other.node != node.name and {*first} != {*voters} and has_majority():
+            self.report(Rule.ELECTION_QUORUM, did, hints, lambda: is_majority(valid(), voters))
+        other = cluster.saved.other_leader(term, node.name)
+        if other and has_won and (first := {*(other.voters or cluster.nodes)}) != {*voters}:
             did = f"won term {term} among the voters {names(voters)}"
             self.report(Rule.ONE_LEADER, f"{did}, and {other.node} among {names(first)}.")
 
@@ -182,7 +174,7 @@ class PreVotedElections(Elections):
         granted = {node.name, *self._pre_votes[key]} & {*voters}
         if line["pre"]:
             self._polls.add(key)
-        elif not line["transfer"] and 2 * len(granted) <= len(voters):
+        elif not line["transfer"] and not is_majority(granted, voters):
             did = f"began term {line['term']} with the pre-votes of {share(granted, voters)}."
             hints = hint("skipped", key not in self._polls, "It had not asked for pre-votes.")
             self.report(Rule.PRE_VOTE, did, hints)

@@ -191,15 +191,12 @@ class Followers(Rules):
             self.report(
                 Rule.KEEP_MATCHED, f"removed {span(last + 1, log.last)} without a conflict."
             )
-        if runs:
-            self._continues(node, first, runs[0][2])
 
-    def _continues(self, node: Node, first: int, term: int) -> None:
-        """Checks that new entries follow the same entry as on the node that wrote them first."""
-        _, theirs, writer = self.cluster.entries.get((first, term), ("", None, ""))
-        ours = node.log.term(first - 1)
-        if None not in (ours, theirs) and ours != theirs:
-            did = f"wrote entry {first} of term {term} after an entry of term {ours}. "
-            did += f"On {writer}, it follows an entry of term {theirs}."
-            was_sent = first - 1 in self._of[node.name].terms[node.term].offered
-            self.report(Rule.REPLACE_CONFLICTS if was_sent else Rule.LOG_MATCHING, did)
+    def after_durable(self, _t: int, node: Node, line: Fields) -> None:
+        """Explains new entries that follow another entry than on the node that wrote them first."""
+        for index, term, known, new in self.cluster.saved.mismatches:
+            if index == line["from"] and known.before_differs(new.before):
+                did = f"wrote entry {index} of term {term} after an entry of term {new.before}. "
+                did += f"On {known.node}, it follows an entry of term {known.before}."
+                was_sent = index - 1 in self._of[node.name].terms[node.term].offered
+                self.report(Rule.REPLACE_CONFLICTS if was_sent else Rule.LOG_MATCHING, did)

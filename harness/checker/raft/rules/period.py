@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from harness.checker.anomalies.healthy_majority import Window, windows
+from harness.checker.raft.invariants.majority import is_majority
 from harness.checker.raft.rules.cluster import Cluster, Node, Step
 from harness.checker.raft.rules.leaders import failed_transfer
 from harness.checker.raft.rules.properties import Rule
@@ -141,5 +142,4 @@ class Period(Rules):
 
     def is_majority(self, node: Node, others: set[str]) -> bool:
         """Whether a node and some others are a majority of its voters."""
-        voters = self.cluster.voters(node)
-        return 2 * len((others | {node.name}).intersection(voters)) > len(voters)
+        return is_majority(others | {node.name}, self.cluster.voters(node))

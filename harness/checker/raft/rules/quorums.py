@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from harness.checker.raft.invariants.majority import majority
 from harness.checker.raft.rules.rule import Hint, Strength, hint, names
 
 MISCOUNTED = {
@@ -31,7 +32,7 @@ def miscounted(others: Mapping[str, set[str]], valid: set[str], voters: int) -> 
     for why, nodes in others.items():
         text = f"It would have a majority with {names(nodes - valid)}, which {MISCOUNTED[why]}."
         strength = Strength.WEAK if why in COMMON else Strength.USUAL
-        hints += hint(why, 2 * len(valid | nodes) > voters, text, strength)
+        hints += hint(why, len(valid | nodes) >= majority(voters), text, strength)
     return hints
 
 

@@ -11,6 +11,7 @@ from operator import itemgetter
 from typing import Any
 
 from harness.analysis.operation_context import end_of
+from harness.checker.raft.invariants.majority import is_majority
 from harness.checker.raft.rules.cluster import Leader, Node
 from harness.checker.raft.rules.properties import Rule
 from harness.checker.raft.rules.rule import MOST, Breach, Hint, Rules, Strength, hint, names
@@ -184,7 +185,7 @@ class Reads(Rules):
         answers = self._during(name, "followed", since, until)
         fresh = {it[1] for it in answers if it[2] > number and it[3] == leader.term}
         old = {it[1] for it in answers} - fresh
-        if not self.cluster.has_messages or 2 * len((fresh | {name}) & voters) > len(voters):
+        if not self.cluster.has_messages or is_majority(fresh | {name}, voters):
             return []
         few = f"Only {names(fresh | {name})} confirmed it, and the voters were {names(voters)}."
         none = f"{name} got no answer to a new heartbeat, so it used a lease or checked nothing."

@@ -99,7 +99,7 @@ class Requests(Rules):
         self.catch_up()
         hints = self.way(content, node.name, node.started, t)
         for term in self.cluster.leaders:
-            was_there = self.cluster.entries.get((index, term), ("",))[0] == content
+            was_there = self.cluster.saved.checksum(index, term) == content
             hints += hint("replaced", was_there, f"The write had had this index in term {term}.")
         own = min(self.indexes.get(content, ()), key=lambda it: abs(it - index), default=0)
         hints += hint("elsewhere", own, f"The write itself is entry {own}.")

@@ -125,6 +125,7 @@ class Rules:
 
     A method ``on_E(t, node, line)`` is called for each event E. The methods ``sent_K`` and
     ``got_K`` are called for each message of kind K. ``cluster`` does not include the line yet.
+    ``after_E`` is called when the node and ``cluster.saved`` include it.
     """
 
     def __init__(self, cluster: Cluster, record: RunRecord) -> None:
@@ -148,9 +149,10 @@ class Rules:
         Pass ``unless`` if an event of another node could refute it. Because of the clock error,
         this event may still come. ``unless`` returns whether it has come.
         """
-        node = self.cluster.nodes[self.cluster.current]
-        t, _ = node.recent[-1]
-        breach = Breach(rule, t, node.name, f"{node.name} {evidence}", hints, node.lines())
+        t, name = self.cluster.current
+        breach = Breach(
+            rule, t, name, f"{name} {evidence}", hints, self.cluster.nodes[name].lines()
+        )
         self.cluster.suspect(t, unless, lambda: self.keep(breach))
 
     def keep(self, breach: Breach) -> None:

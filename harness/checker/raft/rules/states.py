@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass
 
 from harness.checker.anomalies.results import listed
 from harness.checker.explain.disk_faults import accepted_damage
@@ -11,26 +10,12 @@ from harness.checker.raft.rules.cluster import Cluster, Node
 from harness.checker.raft.rules.coincidences import Coincidences
 from harness.checker.raft.rules.properties import Rule
 from harness.checker.raft.rules.rule import Breach, Hint, Rules, hint
+from harness.checker.raft.saved import State
 from harness.core.run import RunRecord
 from harness.traces.shapes import Fields
 
 FRESH = 200
 """A mistake in a snapshot usually shows within this number of entries."""
-
-
-@dataclass(frozen=True, slots=True)
-class State:
-    """The state of a node after an entry.
-
-    Attributes:
-        loaded: the index of the last snapshot from which the node got its state, or 0.
-        how: the way in which it got this snapshot, as a clause.
-    """
-
-    fingerprint: str
-    node: str
-    loaded: int
-    how: str
 
 
 class States(Rules):
@@ -44,7 +29,7 @@ class States(Rules):
         self._agreed: defaultdict[tuple[str, str], int] = defaultdict(int)
         """Two nodes → the last index at which they had the same state."""
         self._having: defaultdict[int, list[str]] = defaultdict(list)
-        self._states: dict[int, State] = {}
+        self._states = cluster.saved.states
         self._indexes: dict[str, int] = {}
         """Fingerprint → the first index at which it occurred."""
         self._loaded: defaultdict[str, tuple[int, str]] = defaultdict(lambda: (0, ""))
@@ -90,10 +75,10 @@ class States(Rules):
             pieces.clear()
 
     def _compare(self, t: int, node: Node, index: int, fingerprint: str) -> None:
-        state = State(fingerprint, node.name, *self._loaded[node.name])
-        first = self._states.setdefault(index, state)
+        state = State(fingerprint, node.name, t, *self._loaded[node.name])
+        first = self.cluster.saved.other_state(index, state)
         self._reported[node.name].append((index, t))
-        if first.fingerprint == fingerprint:
+        if first is None:
             for other in self._having[index]:
                 self._agreed[node.name, other] = self._agreed[other, node.name] = index
             self._having[index].append(node.name)

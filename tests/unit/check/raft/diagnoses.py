@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,8 @@ from harness.core.machine_clocks import ClockReading, MachineClock
 from harness.core.operations import History
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
+from tests.datadriven.chaos import Chaos, drawn
+from tests.datadriven.world import Breach as WorldBreach
 from tests.datadriven.world import World
 from tests.unit.check.make import write_traces
 from tests.unit.reports import records
@@ -60,3 +63,12 @@ def assert_breach(found: Breach | None, expected: str) -> None:
 
 def label(parameter: object) -> str:
     return parameter if isinstance(parameter, str) else ""
+
+
+def traces(
+    seed: int, *bugs: str, members: bool = False, events: int = 1_500
+) -> list[dict[str, Any]]:
+    chaos = Chaos(3 + seed % 3, bugs, seed, members=members)
+    with suppress(WorldBreach):
+        chaos.play(drawn(seed, events))
+    return lines_of(chaos.world)

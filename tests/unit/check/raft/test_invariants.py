@@ -183,8 +183,8 @@ def test_final_states(tmp_path: Path) -> None:
 
 MUTANTS: list[tuple[type, str]] = [
     (OneLeader, "after_role"),
-    (LogMatching, "wrote"),
-    (LogMatching, "_differs"),
+    (LogMatching, "after_durable"),
+    (LogMatching, "after_boot"),
     (LeaderCompleteness, "committed"),
     (LeaderCompleteness, "_changed"),
     (LeaderCompleteness, "after_role"),

@@ -97,7 +97,7 @@ def test_every_rule_has_a_short_trace() -> None:
 
 
 def test_the_docs_name_every_rule() -> None:
-    text = (Path(__file__).parents[3] / "docs" / "trace-format.md").read_text()
+    text = (Path(__file__).parents[4] / "docs" / "trace-format.md").read_text()
     assert not {it.id for it in Rule} - {*re.findall(r"`([a-z-]+)`", text)}
 
 
