@@ -7,6 +7,9 @@ The archive also contains the values that the same version reads from the sample
 ``test_samples.py`` reads every archive with the current version, and compares the values. Add an
 archive to this folder for each release. This file has to run with all versions, so it imports no
 other test module.
+
+A version with ``--runtime vm`` needs QEMU and the guest's kernel. ``vm.json`` names every file that
+the guest reads, so install that version in a neutral folder, and set ``HOME`` and ``PATH``.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import closing, redirect_stdout
 from enum import Enum
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -49,7 +53,25 @@ options = [{run.bug = ["early-ack"]}, {}]
 seeds = 3
 seed = 1
 """
+APPLICATION = """
+import harness
 
+class Tickets:
+    def __init__(self, db):
+        self.db = db
+
+    def set_up_cluster(self):
+        self.db.execute("CREATE TABLE IF NOT EXISTS tickets (concert TEXT)")
+
+    @harness.operation()
+    def sell(self, concert):
+        if self.sold(concert) < 3:
+            self.db.execute("INSERT INTO tickets VALUES (?)", [concert])
+
+    @harness.query(invariant=lambda sold: sold <= 3)
+    def sold(self, concert):
+        return len(list(self.db.execute("SELECT 1 FROM tickets WHERE concert = ?", [concert])))
+"""
 
 CHECKED = ("verdict", "exit_code", "model", "operations")
 ANOMALY = ("kind", "operations", "culprit", "key", "at_ns")
@@ -66,6 +88,8 @@ def plain(thing: object) -> Any:
             return str(thing)
         case Mapping():
             return {str(key): plain(item) for key, item in thing.items()}
+        case set() | frozenset():
+            return sorted(map(plain, thing))
         case list() | tuple():
             return [plain(item) for item in thing]
         case msgspec.Struct():
@@ -113,6 +137,27 @@ def describe() -> dict[str, Any]:
     }
 
 
+def describe_later() -> dict[str, Any]:
+    """Like :func:`describe`, for the samples of :func:`make_later`."""
+    from harness.runs.vm.recipe import Recipe
+
+    records = {str(path): load_run(path) for path in sorted(Path("later").glob("*/2*"))}
+    with closing(Results(Path("explored"))) as results:
+        suite, explores = results.suite(1), results.explores(1)
+    return {
+        "records": records,
+        "evidence": {run: load_evidence(Path(run)) for run in records},
+        "statements": {
+            run: record.transcripts({operation.index for operation in record.history.operations})
+            for run, record in records.items()
+            if record.transcripts
+        },
+        "recipes": [Recipe.load(path.parent) for path in Path("later").glob("*/2*/vm.json")],
+        "suite": suite,
+        "explores": explores,
+    }
+
+
 def harness(*arguments: str, until: Callable[[], bool] | None = None, end: int = 0) -> None:
     """Runs a command of the harness. Sends it the signal ``end`` as soon as ``until()`` is true."""
     process = subprocess.Popen([sys.executable, "-m", "harness", *arguments])
@@ -142,8 +187,27 @@ def a_failure_is_kept() -> bool:
         return False
 
 
+def make_later() -> None:
+    """Makes samples of the formats that the first two releases lack."""
+    run = ("run", "--out", "later", "--seed", "5", "--rate", "20", "--concurrency", "3")
+    Path("tickets.py").write_text(APPLICATION)
+    for workload in ("list-append", "tickets.py"):
+        harness(*run, "--time-limit", "2", "--sql", "sqlite:///test.db", "--workload", workload)
+    harness(*run, "--time-limit", "1", "--runtime", "vm", "--nodes", "1", "--nemesis", "none")
+    harness(*run, "--time-limit", "4", *SMALL, "20", "--nemesis", "kill", "--bug", "early-ack")
+    failed = str(next(Path("later").glob("*-kill/2*")))
+    harness("shrink", failed, "--out", "later")
+    harness("explain", failed)
+    harness("suite", "--target", "raft", "--runtime", "sim", "--budget", "30s", "--out", "explored")
+
+
 def make(archive: Path) -> None:
     """Makes the samples in the working folder, and packs them."""
+    names = ["harness.toml", "history.jsonl", "runs", "suite", "expected.json"]
+    if find_spec("harness.runs.vm"):
+        make_later()
+        Path("later.json").write_text(json.dumps(plain(describe_later())))
+        names += ["later", "explored/results.sqlite", "tickets.py", "later.json"]
     short, long = ("--time-limit", "4"), ("--time-limit", "300")
     harness("run", *SMALL, "20", *short, "--nemesis", "partition")
     harness("run", *SMALL, "20", *short, "--nemesis", "kill", "--bug", "early-ack")
@@ -162,13 +226,13 @@ def make(archive: Path) -> None:
     Path("harness.toml").write_text(SUITE)
     harness("suite", "--out", "suite", until=a_failure_is_kept, end=signal.SIGINT)
     for path in Path().rglob("*"):
-        if path.name in ("report.html", "junit.xml", "index.html"):
+        if path.name in ("report.html", "junit.xml", "index.html", "issue.md"):
             path.unlink()  # These are made from the other files.
         else:
             os.utime(path, (0, 0))  # So the killed run does not count as running.
     Path("expected.json").write_text(json.dumps(plain(describe())))
     with tarfile.open(archive, "w:xz") as file:
-        for name in ("harness.toml", "history.jsonl", "runs", "suite", "expected.json"):
+        for name in names:
             file.add(name)
 
 

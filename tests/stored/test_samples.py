@@ -17,15 +17,19 @@ from typing import Any
 import pytest
 
 from harness.core.causes import UNREPLICATED
+from harness.core.stored_formats import STORED
 from harness.core.verdict import ExitCode
 from harness.store import digest, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.novelty import Novelty, Tested
 from tests.cli.commands import harness, last_json
-from tests.stored.make import describe
+from tests.stored.make import describe, describe_later, plain
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
+WITH_LATER_FORMATS = [
+    path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8"))
+]
 MADE_BY_READERS = {"warnings"}
 """Fields with texts that are created when a file is read. Versions may have different texts."""
 
@@ -53,6 +57,8 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
         case dict(), _:
             for name in then.keys() - MADE_BY_READERS:
                 yield from differences(then[name], getattr(now, name), f"{where}.{name}")
+        case list(), set() | frozenset():
+            yield from differences(then, plain(now), where)
         case list(), Sequence():
             if len(then) != len(now):
                 yield f"{where}: {len(then)} items became {len(now)}"
@@ -76,6 +82,21 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
         known = then["checked"][path]["checkers"]
         checked["checkers"] = {name: checked["checkers"][name] for name in known}
     assert list(differences(then, now)) == []
+
+
+@pytest.mark.parametrize("samples", WITH_LATER_FORMATS, indirect=True, ids=lambda path: path.name)
+def test_every_value_of_later_formats_is_read(samples, monkeypatch):
+    monkeypatch.chdir(samples)
+    # Only nodes on other machines have clock readings.
+    assert STORED.keys() - {path.name for path in samples.rglob("*")} == {"clock-readings.jsonl"}
+    then = json.loads(Path("later.json").read_text())
+    assert all(then.values()) and all(then["statements"].values())
+    assert list(differences(then, describe_later())) == []
+    (repeats,) = Path("suite").glob("*/2*/repeats.json")
+    assert load_run(repeats.parent).repeats.counts == {"suite": (1, 1)}
+    for run in then["records"]:
+        done = harness("report", run, cwd=samples)
+        assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_the_stored_digest_fits_until_a_file_changes(samples: Path) -> None:
