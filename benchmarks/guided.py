@@ -28,7 +28,7 @@ from harness.core.verdict import ExitCode
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.guided import GuidedSearch
 from harness.runs.search.swarm import swarm
-from harness.runs.series.job import GuidedJob, Job
+from harness.runs.series.job import Job
 from harness.runs.series.seeded_bugs import MIXES
 
 METHODS = ("swarm", "guided", "blind")
@@ -44,19 +44,19 @@ def search(subject: str, method: str, seed: int, budget_s: float) -> float:
     first = prepare(spec)
     spec = first.plan.spec
     guided = GuidedSearch(spec, sys.maxsize, first.system)
-    specs: Iterator[RunSpec | None] = iter(guided)
+    specs: Iterator[RunSpec | None] = iter(guided.next, None)
     if method == "swarm":
         specs = (swarm(replace(spec, seed=it), first.system) for it in count(seed))
     began = time.process_time()
     with TemporaryDirectory(prefix="harness-") as scratch:
-        job = (GuidedJob if method == "guided" else Job)(Path(scratch))
+        job = Job(Path(scratch), states=method == "guided")
         for one in filter(None, specs):
-            guided.done.append(job(one))
-            if guided.done[-1].interrupted:
+            guided.learn(run := job(one))
+            if run.interrupted:
                 raise KeyboardInterrupt
             if (took_s := time.process_time() - began) > budget_s:
                 break
-            if guided.done[-1].exit_code is ExitCode.VIOLATION:
+            if run.exit_code is ExitCode.VIOLATION:
                 return took_s
     return math.inf
 

@@ -16,10 +16,10 @@ from harness.core.operators import (
     NAME_LEADER,
     REMOVE,
     TRANSFER,
-    Operator,
     operator_of,
 )
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
+from harness.core.traits import Operator
 from harness.core.values import Value
 from harness.nemesis.faults import in_state, stop
 from harness.nemesis.planner import Draft, Family
@@ -119,7 +119,7 @@ class Action(Family):
             return operator.lacks(variant)
         return None if operator.named else "name a method of the client with --actions NAME"
 
-    def fit(self, target: Target) -> None:
+    def fit_variants(self, target: Target) -> None:
         if (operator := operator_of(target)) and operator.named:
             self.actions = operator.named
 

@@ -19,9 +19,9 @@ from harness.core.clock import here
 from harness.core.cluster import ClockSkew
 from harness.core.errors import UsageError
 from harness.core.faults import Proof
-from harness.core.machine_clocks import HasWallOffsets
 from harness.core.process_clocks import SkewsProcesses
 from harness.core.protocols import FaultContext, HasClockFile, HasLeader, Resolved, Variant
+from harness.core.traits import ClusterTraits
 from harness.core.units import MILLISECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import REFUSED, in_state, on_all, reasons, state_of, stop, until
@@ -344,9 +344,9 @@ class ClockFault:
 
 def _wall_ns(context: FaultContext, node: str, shown_ns: int | None) -> int | None:
     """A server's wall clock, without the offset that its machine has anyway."""
-    if shown_ns is None or not isinstance(context.cluster, HasWallOffsets):
-        return shown_ns
-    return shown_ns - context.cluster.wall_offset_ns(node)
+    if shown_ns is None:
+        return None
+    return shown_ns - ClusterTraits.of(context.cluster).wall_offset_ns(node)
 
 
 def _now_ns() -> int:

@@ -16,6 +16,7 @@ from random import Random
 
 from harness.core.faults import FaultStep
 from harness.core.protocols import Nemesis
+from harness.core.traits import NemesisTraits
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.planner import MOST_AT_ONCE, Story, fault_time
 from harness.nemesis.selectors import minority
@@ -55,10 +56,10 @@ def combined(
     ``variants`` has the name of each nemesis, and the variant that the user asked for.
     """
     alone = {name: plan(name, variant) for name, variant in variants.items()}
-    allowed = {
+    allowed: dict[tuple[str, str | None], Story] = {
         (name, variant): story
         for name in sorted(variants)
-        for variant, story in getattr(nemeses[name], "stories", {}).items()
+        for variant, story in NemesisTraits.of(nemeses[name]).stories.items()
         if variants[name] in (None, variant) and variant in nemeses[name].variants
         if story is not Story.LEADER_IN_MINORITY or minority(nodes) > 1
     }
@@ -83,7 +84,7 @@ def combined(
     stopping = {
         name
         for name, variant in variants.items()
-        if allowed.get((name, variant)) in STOP_ALL or getattr(nemeses[name], "alone", False)
+        if allowed.get((name, variant)) in STOP_ALL or NemesisTraits.of(nemeses[name]).alone
     }
     for names in _turns(rng, sorted(variants), stopping, told, periods - len(stories)):
         groups.append([next(streams[name]) for name in names])

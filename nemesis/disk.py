@@ -423,8 +423,10 @@ class Disk(Family):
     injection = TroubleFault
     others = dict.fromkeys(DAMAGES, DamageFault)
     variants: Mapping[str, Variant] = {
-        "flip": Variant("bits of a file flip while the server is down"),
-        "misdirect": Variant("a block of a file moves to another place while the server is down"),
+        "flip": Variant("bits of a file flip while the server is down", damages=True),
+        "misdirect": Variant(
+            "a block of a file moves to another place while the server is down", damages=True
+        ),
         # Only by name. A server cannot distinguish these two from a crash during a write, so it
         # forgets acknowledged data. Systems do not promise to survive that.
         "truncate": Variant("a file is cut short while the server is down", by_name=True),

@@ -251,10 +251,10 @@ class Links(Family):
     least_nodes = 2
     injection: type[Fault] = LinkFault
     variants: Mapping[str, Variant] = {
-        "all": Variant("every link"),
-        "one": Variant("every link of one node"),
-        "leader": Variant("every link of the leader"),
-        "one-way": Variant("the links from one node to the others"),
+        "all": Variant("every link", mild=True),
+        "one": Variant("every link of one node", mild=True),
+        "leader": Variant("every link of the leader", mild=True),
+        "one-way": Variant("the links from one node to the others", mild=True),
     }
     amount = "percent"
     on_all: tuple[int, int]

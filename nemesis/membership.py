@@ -490,7 +490,7 @@ class Membership(Family):
     def unfit_variant(self, target: Target, variant: str | None) -> str | None:
         return why_unfit(target, variant)
 
-    def fit(self, target: Target) -> None:
+    def fit_variants(self, target: Target) -> None:
         self.unfit_variants = [it for it in self.variants if why_unfit(target, it)]
 
     def possible(self, nodes: int) -> list[str]:

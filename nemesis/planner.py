@@ -18,7 +18,8 @@ from harness.core.errors import UsageError
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.operators import lacking
 from harness.core.protocols import Fault, Target, Variant
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.traits import NemesisTraits
+from harness.core.units import SECOND, whole_ms
 from harness.core.values import Value
 from harness.nemesis.faults import read
 
@@ -76,42 +77,27 @@ class Draft:
 
     def shorten(self, shortest_ns: int, longest_ns: int) -> None:
         """Draws a new duration from this range, and uses it if it is shorter than the old one."""
-        drawn = _whole_ms(self.rng.randint(shortest_ns, longest_ns))
+        drawn = whole_ms(self.rng.randint(shortest_ns, longest_ns))
         self.duration_ns = min(self.duration_ns, drawn)
 
 
-class Family:
+class Family(NemesisTraits):
     """Base class of all nemeses. The variants take turns, unless the user asks for one by name.
 
     A subclass sets the attributes that have no value here and defines ``draw``. See
     docs/extending.md.
 
-    ``capability`` is what the runtime must be able to do, and ``colour`` is a name in
-    ``reports/palette.py``.
+    ``capability`` is what the runtime must be able to do.
     """
 
     name: str
     capability: str
-    colour = "other"
     letter = ""
     """The prefix of the ids of this nemesis's faults, such as ``P`` in ``P1``. It must be unique.
 
     If it is empty, the prefix is the name of the nemesis.
     """
     variants: Mapping[str, Variant]
-    least_nodes = 1
-    """The smallest number of nodes for which the nemesis works. A variant may need more."""
-    weight = 1
-    """How many runs ``--guided`` gives this nemesis, compared with others.
-
-    It is higher if the faults can take many different courses.
-    """
-    stories: Mapping[str, Story] = {}
-    """The variants that are a classic story."""
-    alone = False
-    """Whether its faults share a period with others only if the load is too short."""
-    needs_traffic = False
-    """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     injection: type[Fault]
     """The class of this nemesis's faults: a dataclass with the planned parameters as fields."""
     others: Mapping[str, type[Fault]] = {}
@@ -253,7 +239,7 @@ def windows(rng: random.Random, load_ns: int, intensity: str = "normal") -> tupl
         duration, gap = draw(short, most), draw(*gaps)
         if intensity == "calm":
             gap *= rng.randint(2, 4)
-        found.append(Window(_whole_ms(at), _whole_ms(duration)))
+        found.append(Window(whole_ms(at), whole_ms(duration)))
         at += duration + gap
     return tuple(found)
 
@@ -267,11 +253,6 @@ def fault_time(load_ns: int) -> tuple[int, int]:
 def log_uniform(rng: random.Random, low: int, high: int) -> int:
     """A random number from ``low`` to ``high`` whose logarithm is uniformly distributed."""
     return int(low * math.exp(rng.random() * math.log(high / low)))
-
-
-def _whole_ms(nanoseconds: int) -> int:
-    """Rounds down to milliseconds. Timers are not more precise, and plans are easier to read."""
-    return nanoseconds // MILLISECOND * MILLISECOND
 
 
 def thinned(

@@ -14,8 +14,10 @@ from random import Random
 
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
+from harness.core.protocols import Nemesis
 from harness.core.units import SECOND
 from harness.nemesis.combined import Planner, numbered
+from harness.nemesis.planner import Family
 
 RANKING = (
     ("partition:leader-minority", "partition:leader"),
@@ -56,15 +58,8 @@ Faults whose rounds differ much from each other stand several times.
 FIXED = 5
 """How many periods keep their place. The seed moves the others, so that a series tries more."""
 
-DAMAGE = ("disk:flip", "disk:misdirect", "survivors:witness-flip")
-"""Faults that change synced data. Many systems, such as PostgreSQL, do not promise to survive that.
-
-So they are used only if the user names ``disk``, or the variant.
-"""
-
-MILD = frozenset(("slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"))
-"""Nemeses that a system rarely notices alone, mostly because TCP hides them. They share periods."""
 TOGETHER = 3
+"""How many mild nemeses share a period."""
 
 PAIRS = (
     ("partition:leader", "clock"),
@@ -88,6 +83,7 @@ GAP_NS = {"calm": 4 * SECOND, "normal": SECOND // 2, "brutal": 0}
 def ranked(
     rng: Random,
     variants: Mapping[str, str | None],
+    nemeses: Mapping[str, Nemesis],
     spec: RunSpec,
     plan: Planner,
     is_possible: Callable[[str, str], bool],
@@ -101,7 +97,8 @@ def ranked(
 
     asked = (fault.partition(":")[0] for fault in spec.nemeses)  # once for each named variant
     named = [name for name in asked if name in variants and name not in spec.optional]
-    spared = () if "disk" in spec.asked_nemeses else {*DAMAGE} - {*spec.nemeses}
+    damaging = {fault for name in variants for fault in _avoidable(name, nemeses[name], spec)}
+    spared = () if "disk" in spec.asked_nemeses else damaging - {*spec.nemeses}
 
     def allows(fault: str) -> bool:
         name, _, variant = fault.partition(":")
@@ -122,7 +119,7 @@ def ranked(
     streams = {name: stream(name) for name in variants}
     load_ns = round(spec.time_limit_s * SECOND)
     at_ns, steps = min(FIRST_NS, load_ns // 4), list[FaultStep]()
-    periods = _periods(rng, named, sorted(variants), allows)
+    periods = _periods(rng, named, {name: nemeses[name] for name in variants}, allows)
     mixed = (([it], next(periods), next(periods)) for it in cycle(filter(allows, favoured)))
     order = chain(islice(periods, len(named)), chain.from_iterable(mixed), periods)
     for number, period in enumerate(order):
@@ -137,8 +134,15 @@ def ranked(
     return tuple(numbered(steps))
 
 
+def _avoidable(name: str, nemesis: Nemesis, spec: RunSpec) -> list[str]:
+    """The faults of a nemesis that damage data, unless it has no others to draw."""
+    damaging = {how for how, variant in nemesis.variants.items() if variant.damages}
+    others = isinstance(nemesis, Family) and {*nemesis.possible(len(spec.node_names))} - damaging
+    return [f"{name}:{how}" for how in damaging if others]
+
+
 def _periods(
-    rng: Random, named: Sequence[str], names: Sequence[str], allows: Callable[[str], bool]
+    rng: Random, named: Sequence[str], nemeses: Mapping[str, Nemesis], allows: Callable[[str], bool]
 ) -> Iterator[Sequence[str]]:
     """Yields the faults of each period, without end.
 
@@ -148,21 +152,21 @@ def _periods(
     lines = ([*filter(allows, line)][:1] for line in RANKING)
     strong = [*([it] for it in named), *filter(None, lines)]
     had_turn = {it.partition(":")[0] for (it,) in strong}
-    every = [*strong, *_shuffled(rng, [it for it in names if it not in had_turn])]
+    every = [*strong, *_shuffled(rng, {name: nemeses[name] for name in nemeses.keys() - had_turn})]
     fixed = len(named) + FIXED
     yield from every[:fixed]
     moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.uniform(0.1, 1))
     yield from (period for _, period in moved)
     again = cycle([*strong[fixed - 1 :], *strong[: fixed - 1]] or every)
     while True:
-        others = [*_shuffled(rng, names), *(it for it in PAIRS if all(map(allows, it)))]
+        others = [*_shuffled(rng, nemeses), *(it for it in PAIRS if all(map(allows, it)))]
         for period in rng.sample(others, len(others)):
             yield from (period, next(again))
 
 
-def _shuffled(rng: Random, names: Sequence[str]) -> list[Sequence[str]]:
+def _shuffled(rng: Random, nemeses: Mapping[str, Nemesis]) -> list[Sequence[str]]:
     """Periods with one fault of each nemesis, in a random order. The mild ones come last."""
-    order = rng.sample(names, len(names))
-    mild = [it for it in order if it in MILD]
+    order = rng.sample(sorted(nemeses), len(nemeses))
+    mild = [name for name in order if all(how.mild for how in nemeses[name].variants.values())]
     shared = (mild[at : at + TOGETHER] for at in range(0, len(mild), TOGETHER))
-    return [*([it] for it in order if it not in MILD), *shared]
+    return [*([name] for name in order if name not in mild), *shared]

@@ -11,8 +11,9 @@ from typing import cast
 
 from harness.core.cluster import WipesData
 from harness.core.errors import NodeFailure
-from harness.core.operators import ACTION_S, REMOVE, ChangesCommand, Operator, operator_of
+from harness.core.operators import ACTION_S, REMOVE, ChangesCommand, operator_of
 from harness.core.protocols import FaultContext, HasMembership, Target, harness_files
+from harness.core.traits import Operator
 from harness.nemesis.faults import in_state, required
 from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE
 from harness.nemesis.selectors import DOWN

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from random import Random
 
 from harness.core.errors import EnvironmentFailure
@@ -100,7 +101,9 @@ class Snapshot(Family):
     colour = "membership"
     injection = SnapshotFault
     requires = HasCompaction, "its nodes cannot compact their logs on request"
-    variants: Mapping[str, Variant] = {**WHO, "all": Variant("every node")}
+    variants: Mapping[str, Variant] = {
+        who: replace(variant, early=False, mild=True) for who, variant in WHO.items()
+    }
 
     def turns(self, rng: Random, count: int, nodes: int, asked: str | None) -> tuple[str, ...]:
         """The variant of each of ``count`` faults.

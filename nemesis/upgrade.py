@@ -11,8 +11,9 @@ from harness.analysis.crash_log import lines_since, log_size, quoted, telling_li
 from harness.core.cluster import ChangesVersion
 from harness.core.errors import NodeFailure
 from harness.core.faults import Effect, Proof
-from harness.core.operators import ChangesCommand, HasUpgrade
+from harness.core.operators import ChangesCommand
 from harness.core.protocols import ExternalContainers, FaultContext, Resolved, Target, Variant
+from harness.core.traits import TargetTraits
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.nemesis.faults import REFUSED, in_state, required, serving, stop, until
@@ -72,10 +73,10 @@ class UpgradeFault(RollingFault):
 async def _change(context: FaultContext, node: str, *, new: bool) -> str:
     """Restarts a server in a version. Returns the name of its image or program."""
     target, processes = context.target, context.cluster.processes
-    if not isinstance(target, HasUpgrade):
+    if (upgraded_server := TargetTraits.of(target).upgraded_server) is None:
         return await required(processes, ChangesVersion, FIXED).change_version(node, new=new)
     commands, place = required(processes, ChangesCommand, FIXED), context.cluster.place(node)
-    old, upgraded = target.server(place), target.upgraded_server(place)
+    old, upgraded = target.server(place), upgraded_server(place)
     await commands.set_command(node, upgraded if new else old)
     try:
         if node not in context.held(DOWN):
@@ -120,16 +121,13 @@ class Upgrade(Family):
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:  # noqa: ARG002
         has_image = isinstance(target, ExternalContainers) and target.containers.upgrade
-        if has_image or isinstance(target, HasUpgrade):
+        if has_image or TargetTraits.of(target).upgraded_server:
             return None
         return "pass --upgrade COMMAND with --server, or --upgrade IMAGE with --compose"
 
-    def unfit_variant(self, target: Target, variant: str | None) -> str | None:  # noqa: ARG002
-        return None
-
-    def fit(self, target: Target) -> None:
+    def fit_variants(self, target: Target) -> None:
         """Many servers cannot read the data of a later version, so a command does not go back."""
-        self.usual = "forward" if isinstance(target, HasUpgrade) else "rolling"
+        self.usual = "forward" if TargetTraits.of(target).upgraded_server else "rolling"
 
     def possible(self, nodes: int) -> list[str]:  # noqa: ARG002
         return [self.usual]

@@ -36,7 +36,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     wanted = ["seeds", "more", "shrink", "again", "check"]
     if plan is not None and plan.shrunk_from:
         wanted = ["explain", "again"]
-    elif plan is not None and plan.runtime == "sim" and not has_cause:
+    elif plan is not None and plan.simulated and not has_cause:
         # On real nodes, this command needs many runs, each with a new cluster.
         wanted.insert(0, "explain")
     elif _needs_more_time(record):
@@ -85,7 +85,7 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             found["shrink"] = Command("Make it smaller", smaller, words)
             # On real nodes, the moments of an explanation are the faults.
             is_explained = record.explanation is not None and record.explanation.complete
-            if not is_explained and (plan.runtime in ("sim", VM) or plan.schedule):
+            if not is_explained and (plan.simulated or plan.runtime == VM or plan.schedule):
                 words = "Finds when the violation became inevitable."
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)

@@ -174,7 +174,7 @@ class _Issue:
         words = (
             "A process is one client. " * bool(example) + "Times count from the start of the load"
         )
-        if self.record.wall_ns and self.plan.runtime != "sim":
+        if self.record.wall_ns and not self.plan.simulated:
             start = datetime.fromtimestamp(self.record.wall_ns / SECOND, UTC)
             words += f", at {start:%Y-%m-%d %H:%M:%S}.{start.microsecond // 1000:03} UTC"
         faults = steps.faults(self.record)
@@ -208,7 +208,7 @@ class _Issue:
         ]
         yield "## How often it happens"
         yield self._list(counts)
-        if self.plan.runtime in ("sim", VM):
+        if self.plan.simulated or self.plan.runtime == VM:
             yield "This run is deterministic, so every replay has the violation."
         elif not counts or {*self.record.repeats.counts} == {SUITE}:
             yield "This can overstate the rate." if counts else "This is unknown."

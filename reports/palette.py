@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import cache
 
 from harness.core.plugins import PLUGGED, declared
+from harness.core.traits import NemesisTraits
 
 COLOURS: dict[str, tuple[str, str]] = {
     "bg": ("#ffffff", "#13151a"),
@@ -55,7 +56,7 @@ def fault_colour(kind: str) -> str:
     if family is None and name in declared("nemeses"):
         with suppress(ImportError, AttributeError):
             family = declared("nemeses")[name].load()
-    colour = str(getattr(family, "colour", "other"))
+    colour = str(NemesisTraits.of(family).colour)
     return colour if colour in FAULTS else "other"
 
 

@@ -71,7 +71,8 @@ class Curve:
         """
         points = sorted((it for it in explanation.estimates if it.runs), key=lambda it: it.at_ns)
         jumps = [it for it in explanation.jumps if it.before.runs and it.after.runs]
-        is_real = record.plan is not None and record.plan.runtime not in ("sim", VM)
+        plan = record.plan
+        is_real = plan is not None and not (plan.simulated or plan.runtime == VM)
         starts = [it.asked_ns for it in record.faults if is_real]
         digits = _digits(points)
         rises = tuple(

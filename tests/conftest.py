@@ -5,8 +5,11 @@ Under CI, a test fails if it would be skipped because the machine lacks somethin
 
 from __future__ import annotations
 
+import fcntl
+import gc
 import os
-from collections.abc import Iterator
+import re
+from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -53,41 +56,62 @@ def image() -> Iterator[str]:
         yield base
 
 
-REAL = ("docker", "netns")
-"""Runtimes with real nodes.
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Hides the modules and the tests from the garbage collector, because they stay to the end."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
-If a test needs one of them, the runtime's name must be part of the name of the test or of its file.
-"""
+
+def marks(item: pytest.Item) -> set[str]:
+    return {mark.name for mark in item.iter_markers()}
 
 
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Runs the tests on real nodes first, because they take longest."""
-    for item in items:
-        marks = {mark.name for mark in item.iter_markers()} & {*REAL}
-        if marks and group(item.nodeid) not in marks:
-            raise pytest.UsageError(f"{item.nodeid} needs {marks}, but its name lacks this word")
-    items.sort(key=lambda item: group(item.nodeid) not in REAL)
+    """Starts with the kinds of tests that take longest, so that all processes end together.
 
-
-def group(nodeid: str) -> str:
-    """Returns the group of a test. Tests of one group run one after another, in one process.
-
-    All tests of a runtime with real nodes are one group, because tests that run at the same time
-    would see each other's leftovers. For all other tests, each file is a group.
+    A file with a test that is marked ``alone`` follows the other Docker tests, for which it waits.
     """
-    name = nodeid.rpartition("/")[2]
-    return next((runtime for runtime in REAL if runtime in name), nodeid.partition("::")[0])
+    waiting = {item.path for item in items if "alone" in marks(item)}
+
+    def rank(item: pytest.Item) -> tuple[bool, ...]:
+        names = marks(item)
+        return "systems" not in names, "docker" not in names, item.path in waiting, "alone" in names
+
+    items.sort(key=rank)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # The wait does not count for the test's time limit.
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Gives a test that is marked ``alone`` the Docker engine for itself.
+
+    Each run removes the leftovers of dead runs, so a test can only expect them while it is alone.
+    """
+    names = marks(item)
+    with Path(__file__).open() as lock:
+        if "docker" in names:
+            fcntl.flock(lock, fcntl.LOCK_EX if "alone" in names else fcntl.LOCK_SH)
+        try:
+            return (yield)
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # A forked process may keep the file open.
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeScheduling:
-    """Makes xdist run all tests of a group in the same process."""
-    return ByGroup(config, log)
+    return ByFixtures(config, log)
 
 
-class ByGroup(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types.
-    """Assigns tests to processes by their :func:`group`."""
+class ByFixtures(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types.
+    """Runs the tests of a file, or of a cluster of tests/conformance, in the same process."""
 
     def _split_scope(self, nodeid: str) -> str:
-        # Tests of third-party systems do not look for leftovers, so they can run side by side.
-        return nodeid if nodeid.startswith("tests/systems/") else group(nodeid)
+        if cluster := re.match(r"tests/conformance/.*\b((docker|netns)-(nft|iptables))", nodeid):
+            return cluster[1]
+        # Tests of third-party systems take much longer than their fixtures.
+        return nodeid if nodeid.startswith("tests/systems/") else nodeid.partition("::")[0]

@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.core.errors import UsageError
 from harness.core.operations import BUILT_IN, Call, Function, register
+from harness.core.traits import WorkloadTraits
 
 RESERVED = frozenset(
     {"close", "connect", "leader", "position", "set_up_cluster", "settings", "transaction"}
@@ -21,7 +22,7 @@ def define_functions(workload: Any) -> None:
     Raises:
         UsageError: a definition is wrong.
     """
-    defined = getattr(workload, "defines", ())
+    defined = WorkloadTraits.of(workload).defines
     if not isinstance(defined, tuple | list) or not all(isinstance(it, Function) for it in defined):
         raise UsageError(f"workload {workload.name}: `defines` must be a tuple of Function.")
     for it in defined:
@@ -32,8 +33,9 @@ def define_functions(workload: Any) -> None:
 
 def probe_of(workload: Any) -> Call | None:
     """A harmless call that shows whether a node serves. None if the workload has no own one."""
-    reads = (Call(it.name, "ready") for it in getattr(workload, "defines", ()) if _reads_key(it))
-    return getattr(workload, "probe", next(reads, None))
+    traits = WorkloadTraits.of(workload)
+    reads = (Call(function.name, "ready") for function in traits.defines if _reads_key(function))
+    return next(reads, None) if traits.probe is ... else traits.probe
 
 
 def _problem(new: Function, defined: Sequence[Function]) -> str:

@@ -15,7 +15,7 @@ from harness.core.values import Value
 class Ending:
     """Reads each log from its start at each node, and lets the group consume the rest.
 
-    Implements :class:`harness.engine.catch_up.CatchUp`.
+    Implements :class:`harness.core.traits.CatchUp`.
     """
 
     def __init__(self, nodes: Sequence[str], keys: Sequence[str]) -> None:

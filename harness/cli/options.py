@@ -68,6 +68,12 @@ out_option = click.option(
 json_option = click.option(
     "--json", "as_json", is_flag=True, help="Print the result as one JSON object in the last line."
 )
+jobs_option = click.option(
+    "--jobs",
+    type=click.IntRange(0, 1000),
+    default=0,
+    help="The number of runs at a time. 0 means as many as the machine carries.",
+)
 yes_option = click.option("--yes", is_flag=True, help=option_of(FIELDS["--yes"]).help)
 
 

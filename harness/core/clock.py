@@ -6,9 +6,10 @@ the host.
 
 from __future__ import annotations
 
-import asyncio
 import time
 from typing import Protocol, runtime_checkable
+
+from harness.core.tasks import running_loop
 
 
 @runtime_checkable
@@ -43,8 +44,5 @@ def here() -> Timekeeper:
 
     These are the event loop's clocks if it simulates time, otherwise the host's.
     """
-    try:
-        loop = asyncio.get_running_loop()
-    except RuntimeError:
-        return HOST
+    loop = running_loop()
     return loop if isinstance(loop, Timekeeper) else HOST

@@ -22,7 +22,6 @@ from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Protocol, runtime_checkable
 
 READINGS = "clock-readings.jsonl"
 """The file with a :class:`ClockReading` on each line, in the node's home on this host."""
@@ -120,11 +119,3 @@ def _error(first: ClockReading, second: ClockReading) -> int:
 def uncertainty_ns(clocks: Mapping[str, MachineClock]) -> int:
     """Two corrected times that are closer than this may be in the wrong order."""
     return sum(sorted(clock.error_ns for clock in clocks.values())[-2:])
-
-
-@runtime_checkable
-class HasWallOffsets(Protocol):
-    """A :class:`~harness.core.cluster.Cluster` whose machines have their own wall clocks."""
-
-    def wall_offset_ns(self, node: str) -> int:
-        """How far the wall clock of the node's machine is ahead of the harness's now."""

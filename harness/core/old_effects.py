@@ -1,19 +1,13 @@
 """The effects of faults whose records have none, because an earlier version stored them.
 
-This is the only place that judges a fault by its name. A new nemesis needs no row here.
+Only such faults are judged by their name. A new nemesis needs no row here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
 
-from harness.core.effects import DATA_LOSS, Effect, EffectSpan
-from harness.core.values import Record, Value, thaw
-
-if TYPE_CHECKING:
-    from harness.core.faults import FaultRecord
+from harness.core.effects import Effect
 
 _KILLED = (Effect.DOWN, Effect.CONFINED)
 _ROUNDS = (Effect.INTERRUPTED, Effect.RESTARTED)
@@ -46,54 +40,4 @@ _TABLE: Mapping[str, tuple[Effect, ...]] = {
     "rivals": (*_ROUNDS, Effect.MEMBERS_CHANGED),
     "idle": (*_ROUNDS, Effect.NO_WRITES),
 }
-_KINDS = {name: kinds for names, kinds in _TABLE.items() for name in names.split()}
-
-_ACTING_NS = 30_000_000
-"""A restarted server may write its first line this long before the fault counts as begun."""
-
-
-def derived(fault: FaultRecord) -> Iterator[EffectSpan]:
-    """The effects that follow from a fault's name and data. Most times are left to the caller."""
-    data, figures = fault.resolved, fault.took_effect.figures
-    variant = data.get("how") or data.get("shape") or data.get("who")
-    kinds = _KINDS.get(f"{fault.kind}:{variant}", _KINDS.get(fault.kind, ()))
-    drops = _plain(data.get("drops")) if Effect.CUT in kinds else {}
-    links = tuple(sorted((it, to) for to in drops for it in drops[to]))
-    for kind in kinds:
-        if fault.kind == "snapshot":
-            yield EffectSpan(kind)
-        elif kind is Effect.MEMBERS_CHANGED and fault.kind == "membership":
-            yield EffectSpan(kind, fault.hit, start_ns=fault.asked_ns)
-        elif kind in DATA_LOSS:
-            yield from (_loss(fault, kind, node) for node in fault.hit)
-        elif kind is Effect.CUT and "cuts" in figures:
-            # Links that flapped are known to be cut only at the end.
-            yield EffectSpan(kind, (), links, fault.healing_ns or fault.ended_ns or 0)
-        elif fault.hit or links or kind in (Effect.LEADER_MOVED, Effect.MEMBERS_CHANGED):
-            yield EffectSpan(kind, fault.hit, links)
-    if fault.kind == "disk" and figures.get("gone"):
-        yield EffectSpan(Effect.RESTARTED, tuple(_plain(figures["gone"])))
-
-
-def in_turn(faults: Sequence[FaultRecord]) -> Iterator[FaultRecord]:
-    """The faults, with old changes of the members moved behind those that they waited for.
-
-    The end of an earlier change may be that of a second attempt to undo it.
-    """
-    changes = [it for it in faults if it.effects is None and it.kind == "membership"]
-    for fault in faults:
-        latest_ns = fault.began_ns or fault.healing_ns or fault.asked_ns
-        ends = (at for it in changes if it is not fault for at in (it.healing_ns, it.ended_ns))
-        first_ns = max([fault.asked_ns, *(at for at in ends if at and at < latest_ns)])
-        yield replace(fault, asked_ns=first_ns) if fault in changes else fault
-
-
-def _plain(data: Value) -> Any:
-    return thaw(data) if isinstance(data, Record | tuple) else {}
-
-
-def _loss(fault: FaultRecord, kind: Effect, node: str) -> EffectSpan:
-    start_ns = max(fault.asked_ns, (fault.began_ns or 0) - _ACTING_NS)
-    repaired = fault.healed.holds and node in _plain(fault.took_effect.figures.get("refused"))
-    place = _plain(fault.resolved.get("where")).get(node, "")
-    return EffectSpan(kind, (node,), (), start_ns, fault.ended_ns if repaired else None, place)
+OLD_EFFECTS = {name: kinds for names, kinds in _TABLE.items() for name in names.split()}

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Protocol, runtime_checkable
 
-from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.cluster import ServerSpec
 from harness.core.errors import NodeFailure
 from harness.core.protocols import (
     HasCompaction,
@@ -14,8 +14,8 @@ from harness.core.protocols import (
     HasMembership,
     HasTransfer,
     NodeStatus,
-    Target,
 )
+from harness.core.traits import Operator, TargetTraits
 
 REMOVE, ADD, MEMBERS = "remove_member", "add_member", "members"
 TRANSFER, COMPACT, NAME_LEADER = "transfer_leadership", "compact", "leader"
@@ -41,39 +41,9 @@ class OutcomeUnknown(NodeFailure):
     """An action did not report its success, but may have taken effect."""
 
 
-class Operator(Protocol):
-    """Carries out actions on a system whose rules the harness does not know.
-
-    So a refused action is never a violation, and no node loses its data while it is a member.
-
-    Attributes:
-        named: the actions that only ``--nemesis action`` calls.
-        rejoins_empty: whether a removed node returns with an empty disk.
-    """
-
-    named: tuple[str, ...]
-    rejoins_empty: bool
-
-    def lacks(self, *actions: str) -> str | None:
-        """Why these actions cannot be called, and what to do. None if they can."""
-
-    def rejoining(self, place: Place) -> ServerSpec:
-        """The command of a node that returns with an empty disk. It may contain ``COMMAND``."""
-
-    async def unfinished(self, action: str) -> str:
-        """Waits for the calls of an action. Describes one that exceeded its time limit, if any."""
-
-    async def act(self, cluster: Cluster, action: str, node: str, timeout_s: float) -> object:
-        """Calls an action without arguments at a node, and returns its result.
-
-        Raises:
-            NodeFailure: the action did not report its success in time.
-        """
-
-
 def operator_of(target: object) -> Operator | None:
     """The operator of a target. None if the target implements the protocols itself."""
-    return getattr(target, "operator_actions", None)
+    return TargetTraits.of(target).operator_actions
 
 
 def lacking(target: object, protocol: type) -> str | None:
@@ -93,14 +63,6 @@ def leader_of(statuses: Mapping[str, NodeStatus]) -> NodeStatus | None:
 
 
 @runtime_checkable
-class HasUpgrade(Protocol):
-    """A target that has a command for another version of its server."""
-
-    def upgraded_server(self, place: Place) -> ServerSpec:
-        """The command that starts a node in the new version."""
-
-
-@runtime_checkable
 class ChangesCommand(Protocol):
     """A :class:`~harness.core.cluster.ProcessControl` that can change a server's command."""
 
@@ -115,14 +77,3 @@ def extended(usual: ServerSpec, by: ServerSpec) -> ServerSpec:
     """The command ``by``, with the usual command instead of the word ``COMMAND``."""
     argv = (word for it in by.argv for word in (usual.argv if it == COMMAND else (it,)))
     return ServerSpec(tuple(argv), {**usual.env, **by.env})
-
-
-@runtime_checkable
-class FitsTarget(Protocol):
-    """A nemesis whose variants depend on the target."""
-
-    def unfit_variant(self, target: Target, variant: str | None) -> str | None:
-        """Why a variant does not work with a target. None if it works."""
-
-    def fit(self, target: Target) -> None:
-        """Lets later plans choose only among the variants that suit a target."""

@@ -424,6 +424,7 @@ class Plan:
         promise: what the target promises, if the harness knows it.
         adapts: whether faults wait for the system's failovers, so that they may last longer and
             begin later than planned.
+        simulated: whether the runtime simulates the nodes and the time.
     """
 
     spec: RunSpec
@@ -437,6 +438,11 @@ class Plan:
     checkers: tuple[str, ...] = ()
     promise: str = ""
     adapts: bool = False
+    simulated: bool = False
+
+    def __post_init__(self) -> None:
+        if self.runtime == "sim":  # Plans of older versions have only the runtime's name.
+            object.__setattr__(self, "simulated", True)
 
     @property
     def clients(self) -> tuple[str, ...]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Iterable, Sequence
-from typing import Any, Protocol, runtime_checkable
+from collections.abc import Sequence
+from typing import Protocol, runtime_checkable
 
 from harness.core.plan import RunSpec
 
@@ -40,11 +40,3 @@ class OnOtherMachines(Protocol):
         Raises:
             UsageError, EnvironmentFailure: a machine cannot be reached, or has no such server.
         """
-
-
-@runtime_checkable
-class CanBeLost(Protocol):
-    """A :class:`~harness.core.cluster.Cluster` over which the harness can lose control."""
-
-    def watches(self) -> Iterable[Coroutine[Any, Any, None]]:
-        """Coroutines that never return. One raises EnvironmentFailure when control is lost."""

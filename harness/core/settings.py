@@ -11,9 +11,6 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Protocol, runtime_checkable
-
-from harness.core.cluster import Cluster
 
 LIMIT_S = 5.0
 """How long the harness waits for the settings of a target, and for those of its client."""
@@ -84,14 +81,6 @@ class Settings:
         values = {**self.values, **other.values}
         error = self.error or other.error
         return Settings(values, error, "" if values or error else other.advice or self.advice)
-
-
-@runtime_checkable
-class AsksClient(Protocol):
-    """A target that can ask its client, or the running system, for settings."""
-
-    async def client_settings(self, cluster: Cluster) -> Settings:
-        """Asks once, when the cluster serves. The caller handles time-outs and exceptions."""
 
 
 def has_settings(owner: object) -> bool:

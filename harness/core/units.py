@@ -13,6 +13,11 @@ _TIME = {"": 1.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "m": 60.0, "h": 3600.0}
 _SIZE = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
 
 
+def whole_ms(nanoseconds: int) -> int:
+    """Rounds down to milliseconds. Timers are not more precise, and plans are easier to read."""
+    return nanoseconds // MILLISECOND * MILLISECOND
+
+
 def parse_time(text: str) -> float:
     """Converts a time such as ``60``, ``60s``, ``2m`` or ``500ms`` to seconds.
 

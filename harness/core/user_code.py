@@ -41,6 +41,11 @@ def add_user_class(kind: type) -> None:
             add_user_module(base.__module__)
 
 
+def user_bases(kind: type) -> list[type]:
+    """A class and its bases, as far as they are in the recorded modules."""
+    return [base for base in kind.__mro__ if _is_added(base.__module__)]
+
+
 def _is_library(module: str, file: str) -> bool:
     package = module.partition(".")[0]
     is_installed = not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)

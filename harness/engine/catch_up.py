@@ -3,26 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Protocol
+from collections.abc import Awaitable, Callable
 
-from harness.core.operations import Call, Completion, Operation
+from harness.core.operations import Call, Completion
 from harness.core.tasks import task_group
+from harness.core.traits import CatchUp
 
 SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.02, 0.5
-
-
-class CatchUp(Protocol):
-    """The optional attribute ``catch_up`` of a workload."""
-
-    def begin(self, operations: Iterable[Operation]) -> None:
-        """Gets the operations of the load."""
-
-    def missing(self) -> Sequence[tuple[str, Call]]:
-        """The next calls, each with its node. Empty if everything was read."""
-
-    def answered(self, node: str, call: Call, done: Completion) -> bool:
-        """Gets the end of a call. Returns whether it has brought the end nearer."""
 
 
 async def catch_up(

@@ -22,9 +22,9 @@ from harness.core.protocols import Client, Workload
 from harness.core.steps import changed_keys, only_reads, read_of
 from harness.core.tasks import task_group
 from harness.core.timers import TimeLimit, Timer
+from harness.core.traits import ClientTraits
 from harness.core.user_code import returned
 from harness.core.values import Value
-from harness.engine.client_start import await_started
 from harness.engine.journal import Journal
 from harness.engine.routes import Route
 
@@ -306,7 +306,7 @@ class Worker:
                     session = self._sessions[node] = _Session(self._new_process())
                 if self.route and not call.function.session:
                     if node == self.node:  # Otherwise calls would pile up behind a slow start.
-                        await await_started(self._client(session, node))
+                        await ClientTraits.of(self._client(session, node)).await_started()
                     # At its own node, a thread has an old and a young call if the node does not
                     # answer. So calls are waiting whenever the node returns, even if the others
                     # just timed out.
@@ -450,7 +450,7 @@ async def perform(
     reused: TimeLimit | None = None,
 ) -> Completion:
     """Makes a call and records it. Its completion is recorded even if this task is cancelled."""
-    await await_started(client)
+    await ClientTraits.of(client).await_started()
     index = journal.invoke(process, node, call)
     limit = (reused or asyncio.timeout)(timeout_s + GRACE_S)
     try:

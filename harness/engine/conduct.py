@@ -36,19 +36,18 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.reference_counts import NO_SAMPLES
-from harness.core.remote import CanBeLost
 from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import shielded, task_group
+from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
-from harness.engine.extra_calls import ExtraCalls
+from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.last_writes import LastWrites, Overwrites
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
 from harness.engine.process_watch import ProcessWatch
@@ -139,7 +138,7 @@ class PreparedRun:
     async def connected(self, cluster: Cluster) -> AsyncIterator[None]:
         """Connects the clients for a load that runs in the block."""
         # Faults can give a script very many clients. A race does not repeat during handshakes.
-        is_race = getattr(self.workload, "application", None) and not self.plan.schedule
+        is_race = WorkloadTraits.of(self.workload).application and not self.plan.schedule
         if isinstance(self.target, HoldsResources) and (self.plan.script is None or is_race):
             await self.target.connect_clients(cluster, self.plan.clients)
         yield
@@ -257,14 +256,13 @@ async def conduct(
             run = run.when_ready()
             plan = run.plan
         await held.enter_async_context(run.connected(cluster))
-        injector = Injector(cluster, target, run.nemeses, journal)
-        injector.seen.sets_pace = style.paced
+        injector = Injector(cluster, target, run.nemeses, journal, style.paced)
         journal.begin_load(run.workload.model, run.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, injector), name="sampler")]
         exits = Exits(injector, exact=style.exact)
-        processes, starvation = None, Starvation()
+        processes, starvation, unfinished_ns = None, Starvation(), None
         if style.real_time:
             observers.append(asyncio.create_task(starvation.watch(journal), name="starvation"))
         if isinstance(cluster.processes, ReportsExits):
@@ -290,7 +288,10 @@ async def conduct(
             recovered = await recover(injector, limit_s, exits.expected())
             recording.liveness = starvation.unless_starved(recovered, since_ns, journal.now())
             if await _can_be_read(injector, recovered, style):
-                await _final_reads(run, cluster, journal)
+                reads_ns = unfinished_ns = journal.now()
+                gave_up = await _final_reads(run, cluster, journal, recovered)
+                if not (gave_up and starvation.is_mostly_starved(reads_ns, journal.now())):
+                    unfinished_ns = None
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
                     again = ServesAgain(
                         run.client, injector, run.workload, plan.spec, starvation, since_ns
@@ -304,6 +305,8 @@ async def conduct(
         finally:
             recording.crashes = exits.result()
             recording.liveness = unless_refused(recording.liveness, injector)
+            if recording.liveness:
+                recording.liveness = starvation.with_figures(recording.liveness, unfinished_ns)
             recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
             for observer in observers:
                 observer.cancel()
@@ -324,7 +327,9 @@ async def _can_be_read(injector: Injector, liveness: CheckResult, style: Style) 
     return not await all_exited(injector.cluster)
 
 
-async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> None:
+async def _final_reads(
+    run: PreparedRun, cluster: Cluster, journal: Journal, recovered: CheckResult
+) -> bool:
     plan, target, style = run.plan, run.target, run.style
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
@@ -332,7 +337,7 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
     weaker = plan.spec.promise != LINEARIZABLE
     # Whatever was promised, a stale read of a transaction must not look like a loss.
     lags = weaker or TXN in run.workload.functions
-    await FinalReads(
+    return await FinalReads(
         cluster,
         target,
         run.workload,
@@ -346,17 +351,18 @@ async def _final_reads(run: PreparedRun, cluster: Cluster, journal: Journal) -> 
         recovery_s=plan.spec.recovery_timeout_s,
         reuse=style.reads_everywhere,
         make_client=run.client,
+        is_stuck=style.real_time and recovered.verdict is Verdict.INVALID,
     ).run()
 
 
 @asynccontextmanager
 async def in_control(cluster: Cluster) -> AsyncIterator[None]:
     """Ends the block with an EnvironmentFailure if the harness loses control of a node."""
-    if not isinstance(cluster, CanBeLost):
+    if (make_watches := ClusterTraits.of(cluster).watches) is None:
         yield
         return
     async with task_group() as group:
-        watches = [group.create_task(it, name="control") for it in cluster.watches()]
+        watches = [group.create_task(it, name="control") for it in make_watches()]
         yield
         for watch in watches:
             watch.cancel()
@@ -376,7 +382,7 @@ def _capabilities(run: PreparedRun) -> Iterator[str]:
     for name in run.plan.spec.nemeses:
         family, _, variant = name.partition(":")
         yield capability_of(run.nemeses[family], variant)
-        yield from getattr(run.nemeses[family], "also_needs", ())
+        yield from NemesisTraits.of(run.nemeses[family]).also_needs
 
 
 async def start(
@@ -434,58 +440,53 @@ async def _load(
     watch: Watch | None,
 ) -> None:
     spec, nodes, workload = run.plan.spec, run.plan.clients, run.workload
-    in_step = getattr(workload, "in_step", False)
+    in_step = WorkloadTraits.of(workload).in_step
     pace: Pacing = Pace(spec.rate, spec.concurrency, spec.burst, spec.time_limit_s, in_step=in_step)
     if isinstance(workload, Scripted):
         pace = workload
-    by_time = run.style.probes and not isinstance(workload, Scripted)
+    # A script already contains the calls that faults asked for.
+    is_scripted = isinstance(workload, Scripted)
+    probes = run.style.probes and not is_scripted
     pairs = None
     transacts = TXN in workload.functions
     reads_back = any(function(f).read_by in workload.functions for f in workload.functions)
-    if by_time and (spec.txn_reads if transacts else reads_back):
+    if probes and (spec.txn_reads if transacts else reads_back):
         pairs = ReadAfterWrite(own=spec.promise != LINEARIZABLE)
     load = Load(injector, pace, asyncio.Event())
-    repair = restart_or_give_up if spec.optional else restart_if_all_exited
-    injector.repair = partial(repair, injector, load.end)
+    restart = restart_or_give_up if spec.optional else restart_if_all_exited
+    repair = partial(restart, injector, load.end)
     if run.on_load is not None:
         run.on_load(load)
+    workers = [
+        Worker(
+            thread=thread,
+            node=node,
+            cluster=cluster,
+            make_client=run.client,
+            workload=workload,
+            journal=journal,
+            pace=pace,
+            timeout_s=spec.operation_timeout_s,
+            stride=len(nodes),
+            pairs=pairs,
+            route=Route(node, run.plan.nodes) if run.style.routes else None,
+            only_reads=(lambda _: False) if is_scripted else injector.only_reads,
+            is_avoided=injector.is_avoided,
+        )
+        for thread, node in enumerate(nodes)
+    ]
     async with task_group() as group:
-        faults = injector.run(run.plan.schedule, spec, adapts=run.plan.adapts)
-        nemesis = group.create_task(faults, name="nemesis")
-        clients, workers = [], []
-        for thread, node in enumerate(nodes):
-            worker = Worker(
-                thread=thread,
-                node=node,
-                cluster=cluster,
-                make_client=run.client,
-                workload=workload,
-                journal=journal,
-                pace=pace,
-                timeout_s=spec.operation_timeout_s,
-                stride=len(nodes),
-                pairs=pairs,
-                route=Route(node, run.plan.nodes) if run.style.routes else None,
-                is_avoided=injector.is_avoided,
-            )
-            # A script already contains the calls that faults asked for.
-            if not isinstance(workload, Scripted):
-                worker.only_reads = injector.only_reads
-                injector.burst = injector.burst if thread else worker.burst
-            if by_time and not thread and isinstance(workload, Overwrites):
-                last = LastWrites(worker, workload, injector, group)
-                injector.on_begun, injector.on_ending = last.begun, last.ending
+        extra = ExtraCalls(() if is_scripted else workers)
+        if probes:
+            extra = Probes(workers, group, injector.records)
+        faults = injector.run(run.plan.schedule, spec, extra, repair, adapts=run.plan.adapts)
+        tasks = [group.create_task(faults, name="nemesis")]
+        for worker in workers:
             calls = worker.run(spec.time_limit_s, injector.needs_load, load.stop.is_set)
-            clients.append(group.create_task(calls, name=f"client {thread}"))
-            workers.append(worker)
-        if by_time:
-            extra = ExtraCalls(workers, group)
-            injector.burst, injector.seen.read_back = extra.burst, extra.read_back
-            injector.seen.write = extra.write
-            injector.seen.leave_keys = getattr(workload, "leave_keys", injector.seen.leave_keys)
+            tasks.append(group.create_task(calls, name=f"client {worker.thread}"))
         if watch is not None:
             watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
-            await asyncio.wait([nemesis, *clients])
+            await asyncio.wait(tasks)
             watching.cancel()
 
 

@@ -1,16 +1,18 @@
-"""The calls that faults ask for, in runs on real nodes."""
+"""The calls that faults ask for."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
+from harness.core.faults import FaultRecord
 from harness.core.operations import Call, Outcome, function
 from harness.core.steps import changed_keys, only_reads, read_of
+from harness.core.traits import WorkloadTraits
 from harness.engine.clients import Worker
-from harness.engine.last_writes import Overwrites
+from harness.engine.last_writes import LastWrites
 
 MOST_OPEN = 60
 """The most additional calls at a time, because each needs a connection and often a thread."""
@@ -20,41 +22,81 @@ RECENT = 500
 """How many of the last operations are searched for changed keys."""
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class ExtraCalls:
-    """Starts additional clients in ``tasks``. They are processes of the first ``workers``."""
+    """Makes only bursts, as a simulation needs. Without ``workers`` it makes no calls."""
 
     workers: Sequence[Worker]
+
+    def burst(self, node: str, clients: int, calls: int = 1) -> None:
+        """See :attr:`FaultContext.burst`."""
+        if self.workers:
+            self.workers[0].burst(node, clients, calls)
+
+    def write(self, node: str) -> None:
+        """See :attr:`Observations.write`."""
+
+    def read_back(self, nodes: Collection[str], keys: int) -> None:
+        """See :attr:`Observations.read_back`."""
+
+    def leave_keys(self) -> None:
+        """See :attr:`Observations.leave_keys`."""
+
+    def fault_begun(self, fault: FaultRecord) -> None:
+        """Is called when a fault has begun."""
+
+    def fault_ending(self, fault: FaultRecord) -> None:
+        """Is called shortly before a fault is undone."""
+
+
+NO_CALLS = ExtraCalls(())
+
+
+@dataclass(frozen=True, slots=True)
+class Probes(ExtraCalls):
+    """Starts additional clients in ``tasks``. They are processes of the first ``workers``."""
+
     tasks: asyncio.TaskGroup
+    records: Mapping[str, FaultRecord]
+
+    def leave_keys(self) -> None:
+        WorkloadTraits.of(self.workers[0].workload).leave_keys()
+
+    def fault_begun(self, fault: FaultRecord) -> None:
+        if take_key := WorkloadTraits.of(self.workers[0].workload).last_writes:
+            LastWrites(self.workers[0], take_key, self.records, self.tasks).begun(fault)
+
+    def fault_ending(self, fault: FaultRecord) -> None:
+        if take_key := WorkloadTraits.of(self.workers[0].workload).last_writes:
+            LastWrites(self.workers[0], take_key, self.records, self.tasks).ending(fault)
+
+    def _writer(self) -> Worker:
+        """The second thread, because the first one often only reads."""
+        return self.workers[1 if len(self.workers) > 1 else 0]
 
     def _room(self) -> int:
         return MOST_OPEN + len(self.workers) - len(self.workers[0].journal.open)
 
     def burst(self, node: str, clients: int, calls: int = 1) -> None:
-        """See :attr:`FaultContext.burst`. Of the first two threads, one is usually a writer."""
         # Calls at a node that is cut off must leave room for those at the next leader.
-        self.workers[:2][-1].burst(node, min(clients, (self._room() + 1) // 2), calls)
+        self._writer().burst(node, min(clients, (self._room() + 1) // 2), calls)
 
     def write(self, node: str) -> None:
-        """See :attr:`Observations.write`."""
-        worker = self.workers[:2][-1]
+        worker = self._writer()
         workload = worker.workload
         # A call that depends on its session, such as the release of a lock, belongs to its thread.
         is_free = any(it.changes and not it.session for it in map(function, workload.functions))
         if not (is_free and worker.is_running and self._room() > 0):
             return
         calls: Iterator[Call | None] = (workload.next(worker.thread) for _ in range(DRAWS))
-        if isinstance(workload, Overwrites):
-            workload.last_writes()  # The threads may still have open writes of this first key.
-            calls = workload.last_writes()
+        if take_key := WorkloadTraits.of(workload).last_writes:
+            take_key()  # The threads may still have open writes of this first key.
+            calls = take_key()
         if call := next((it for it in calls if it and not only_reads(it)), None):
             self.tasks.create_task(self._send(node, [call]))
 
     def read_back(self, nodes: Collection[str], keys: int) -> None:
-        """See :attr:`Observations.read_back`.
-
-        The load soon leaves a key, and a snapshot may repair a node before the final reads.
-        """
+        # The load soon leaves a key, and a snapshot may repair a node before the final reads.
         if self.workers[0].is_running and self._room() > 0:
             reads = [*islice(dict.fromkeys(self._reads()), keys)]
             for node in nodes:

@@ -7,6 +7,7 @@ leader accepts writes. So the engine watches the acknowledged writes, and waits 
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -115,17 +116,19 @@ class AdaptiveSchedule:
     async def run(self, schedule: Iterable[FaultStep], spec: RunSpec) -> None:
         """Runs one period of faults after the other, each when the system has recovered.
 
-        Periods that would begin after the load are left out, unless a nemesis that the user has
-        named had no fault yet.
+        Periods that would begin after the load are left out, unless a nemesis or a variant that the
+        user has named had no fault yet.
         """
         self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
         self._failover_ns = self.patience_ns
         if spec.optional and "recovery_timeout_s" not in spec.given:
             self._failover_ns = OPTIONAL_S * SECOND
         self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
-        ended_ns, kinds, left_out = 0, {*spec.optional}, list[str]()
+        ended_ns, had, left_out = 0, Counter[str](), list[str]()
+        named = Counter(fault.partition(":")[0] for fault in spec.nemeses)
         for period in periods(schedule):
-            new = {it.fault.kind for it in period} - kinds
+            kinds = [step.fault.kind for step in period if step.fault.kind not in spec.optional]
+            new = any(had[kind] < max(1, named[kind]) for kind in kinds)
             if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
                 await self._write(self.nodes, ended_ns, "after the fault")
                 if self.repair and not await self.pause(0):
@@ -135,7 +138,8 @@ class AdaptiveSchedule:
             at_ns = max(period[0].at_ns, self.journal.now() + RECOVERED_NS)
             if new or at_ns + TAIL_NS < self.end_ns:
                 await self._period(period, at_ns)
-                ended_ns, kinds = self.journal.now(), kinds | new
+                ended_ns = self.journal.now()
+                had.update(kinds)
             else:
                 left_out += [it.id for it in period]
         if left_out and not spec.optional:

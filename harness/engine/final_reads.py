@@ -18,6 +18,7 @@ from harness.core.errors import NodeFailure
 from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.steps import only_reads
+from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
 from harness.engine.catch_up import catch_up
 from harness.engine.clients import MakeClient, perform
@@ -58,6 +59,7 @@ class FinalReads:
         recovery_s: how long a workload's ``catch_up``, which replaces its final calls, may wait.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         make_client: makes the clients, if the target does not.
+        is_stuck: whether the cluster has already used up the time for its recovery.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
         until_ns: when :data:`PATIENCE_NS` is over. Each answered call moves this time back by the
@@ -77,6 +79,7 @@ class FinalReads:
     recovery_s: float = 0.0
     reuse: bool = False
     make_client: MakeClient | None = None
+    is_stuck: bool = False
     silent: set[str] = field(default_factory=set)
     last: str | None = None
     until_ns: int = 0
@@ -85,30 +88,30 @@ class FinalReads:
     _owners: dict[str, int] = field(default_factory=dict)
     _clients: dict[str, Client] = field(default_factory=dict)
 
-    async def run(self) -> None:
-        """Makes all calls.
+    async def run(self) -> bool:
+        """Makes all calls. Returns whether it gave up waiting for data that may be late.
 
         The calls that no node answered are made again at the end, because the cluster may have
         elected a new leader in the meantime.
         """
         try:
-            if reads := getattr(self.workload, "catch_up", None):
+            if reads := WorkloadTraits.of(self.workload).catch_up:
                 reads.begin(self.journal.operations)
                 await catch_up(reads, self._continue, self.recovery_s)
-            else:
-                await self._run(self._steps())
+                return bool(reads.missing())
+            return await self._run(self._steps())
         finally:
             for client in self._clients.values():
                 await client.close()
 
-    async def _run(self, steps: Iterable[Step]) -> None:
+    async def _run(self, steps: Iterable[Step]) -> bool:
         if self.exact:
             for call, nodes in steps:
                 for node in nodes:
                     await self._ask(node, call)
-            return
+            return False
         left = await self._make(steps)
-        if left:
+        if left and not self.is_stuck:
             with suppress(NodeFailure):
                 await self.target.await_ready(self.cluster, READY_S)
                 self.silent.clear()
@@ -121,6 +124,7 @@ class FinalReads:
             # The only node that has the data may have been silent. It gets one call in each round.
             self.silent.clear()
             await self._make((call, self._serving()) for call in old)
+        return waited_s >= self.lag_s > 0
 
     def _to_repeat(self, waited_s: float) -> Sequence[Call]:
         operations = self.journal.operations

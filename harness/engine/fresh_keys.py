@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from harness.core.operations import Call, Completion
 from harness.core.protocols import Client
 from harness.core.steps import as_steps
+from harness.core.traits import ClientTraits
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
-from harness.engine.client_start import await_started
 from harness.engine.clients import MakeClient
 
 STRIDE = 10**8
@@ -31,7 +31,7 @@ class FreshKeys:
 
     async def await_started(self) -> None:
         """Waits until the client can send a call."""
-        await await_started(self.client)
+        await ClientTraits.of(self.client).await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call, with the ending added to its key."""

@@ -32,8 +32,10 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
 from harness.core.tasks import shielded
+from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
 from harness.core.user_code import returned
+from harness.engine.extra_calls import NO_CALLS, ExtraCalls
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
 from harness.engine.overtime import Overtime
@@ -60,12 +62,10 @@ class Injector:
     """Injects the faults of a schedule. Only faults of different nemeses may overlap.
 
     Attributes:
+        paced: see :attr:`Observations.sets_pace`.
         records: the record of each fault that has begun or failed, by the fault's id.
         done: whether all faults are over.
-        burst: see :attr:`FaultContext.burst`.
-        on_begun, on_ending: called when a fault has begun, and shortly before it is undone.
         started: when the injection of each fault started. It may hit a node much later.
-        repair: see :class:`AdaptiveSchedule`.
         closed: if this is set, no further fault starts. Active faults end as planned.
     """
 
@@ -73,14 +73,11 @@ class Injector:
     target: Target
     nemeses: Mapping[str, Nemesis]
     journal: Journal
+    paced: bool = False
     records: dict[str, FaultRecord] = field(default_factory=dict)
     done: bool = False
-    burst: Callable[..., None] = lambda *_: None
     started: dict[str, int] = field(default_factory=dict)
     closed: bool = False
-    on_begun: Callable[[FaultRecord], None] = lambda _: None
-    on_ending: Callable[[FaultRecord], None] = lambda _: None
-    repair: Callable[[], Awaitable[None]] | None = field(default=None, kw_only=True)
     _begun: bool = False
     claims: ReferenceCounts = field(default_factory=ReferenceCounts)
     _turns: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
@@ -88,12 +85,12 @@ class Injector:
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
     _left_out: int = 0
     _in_force: set[str] = field(default_factory=set)
-    seen: Observations = field(init=False)
+    _extra: ExtraCalls = field(init=False)
+    _seen: Observations = field(init=False)
     _time: Overtime = field(init=False)
 
     def __post_init__(self) -> None:
         self._time = Overtime(self.journal.now)
-        self.seen = Observations(self.journal.operations, self.journal.now, open=self.journal.open)
 
     def stop(self) -> None:
         """Ends all active faults early. No further faults begin."""
@@ -113,12 +110,29 @@ class Injector:
         return any(node in nodes for nodes in self.claims.of(NO_WRITES).by_fault.values())
 
     async def run(
-        self, schedule: tuple[FaultStep, ...], spec: RunSpec | None = None, *, adapts: bool = False
+        self,
+        schedule: tuple[FaultStep, ...],
+        spec: RunSpec | None = None,
+        extra: ExtraCalls = NO_CALLS,
+        repair: Callable[[], Awaitable[None]] | None = None,
+        *,
+        adapts: bool = False,
     ) -> None:
         """Injects all faults. Returns only when they are undone, even if it is cancelled.
 
-        ``spec`` has the time limits. With ``adapts``, faults wait for failovers within them.
+        ``spec`` has the time limits. With ``adapts``, faults wait for failovers within them, and
+        :class:`AdaptiveSchedule` calls ``repair``.
         """
+        journal, self._extra = self.journal, extra
+        self._seen = Observations(
+            journal.operations,
+            journal.now,
+            self.paced,
+            open=journal.open,
+            read_back=extra.read_back,
+            write=extra.write,
+            leave_keys=extra.leave_keys,
+        )
         if spec is not None:
             self._time.recovery_ns = spec.recovery_timeout_s * SECOND
             if not adapts:
@@ -132,12 +146,7 @@ class Injector:
                         group.create_task(self._in_turn(step), name=step.id)
             else:
                 adaptive = AdaptiveSchedule(
-                    self.journal,
-                    self.cluster.nodes,
-                    self._in_turn,
-                    self._pause,
-                    self.seen,
-                    self.repair,
+                    journal, self.cluster.nodes, self._in_turn, self._pause, self._seen, repair
                 )
                 await adaptive.run(schedule, spec)
             if self._left_out:
@@ -181,7 +190,7 @@ class Injector:
         """
         network = self.cluster.network
         nemesis = self.nemeses[step.fault.kind]
-        needed = getattr(nemesis, "needs_traffic", False) or not isinstance(self.target, HasLeader)
+        needed = NemesisTraits.of(nemesis).needs_traffic or not isinstance(self.target, HasLeader)
         left_s = (step.at_ns - self.journal.now()) / SECOND
         if not isinstance(network, CountsTraffic) or not needed or left_s < TRAFFIC_S:
             return {}
@@ -216,9 +225,9 @@ class Injector:
             self.claims,
             traffic,
             self._time.left_s,
-            self.burst,
+            self._extra.burst,
             log,
-            self.seen,
+            self._seen,
         )
         record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, {}, _NOT_YET, _NOT_YET)
         self._in_force.add(step.id)
@@ -226,12 +235,12 @@ class Injector:
             record = await self._begin(fault, context, record)
             if record.began_ns is not None:
                 since_ns = self.journal.now()
-                self.on_begun(record)
+                self._extra.fault_begun(record)
                 if hold is None:
                     await self._pause(self._time.duration_s(step.duration_ns))
                 else:
                     record = await hold(record)
-                self.on_ending(record)
+                self._extra.fault_ending(record)
                 proof = await self._prove(fault, context)
                 proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
                 record = replace(record, bit=proof)

@@ -9,16 +9,14 @@ key. If such a write is acknowledged, every later read must return it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol, runtime_checkable
 
 from harness.analysis.reachability import spared_majority
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
 from harness.core.units import SECOND
 from harness.engine.clients import POLL_S, Worker
-from harness.engine.injection import Injector
 
 EVERY_S = 0.08
 """The longest time between two writes at a node that is about to return."""
@@ -28,14 +26,6 @@ RETURN_S = 3.0
 """How long writes continue after the fault, because TCP may take seconds to send again."""
 ENOUGH = 2
 """A node has returned when it has answered this number of writes that began after the fault."""
-
-
-@runtime_checkable
-class Overwrites(Protocol):
-    """A workload in which a write can hide the loss of another one."""
-
-    def last_writes(self) -> Iterator[Call]:
-        """Takes a key away from the client threads. Returns any number of writes of this key."""
 
 
 @dataclass(slots=True)
@@ -55,8 +45,8 @@ class LastWrites:
     """Starts the additional clients in ``tasks``. They are processes of the thread ``worker``."""
 
     worker: Worker
-    workload: Overwrites
-    injector: Injector
+    take_key: Callable[[], Iterator[Call]]
+    records: Mapping[str, FaultRecord]
     tasks: asyncio.TaskGroup
 
     def begun(self, fault: FaultRecord) -> None:
@@ -76,7 +66,7 @@ class LastWrites:
 
     def _undone_s(self, visit: _Visit) -> float:
         """The time since the fault was undone, or 0."""
-        ended_ns = self.injector.records[visit.fault].ended_ns
+        ended_ns = self.records[visit.fault].ended_ns
         return 0 if ended_ns is None else (self.worker.journal.now() - ended_ns) / SECOND
 
     def _every_s(self, visit: _Visit) -> float:
@@ -84,7 +74,7 @@ class LastWrites:
         return EVERY_S * max(1, 2 * self._undone_s(visit))
 
     def _is_over(self, visit: _Visit) -> bool:
-        forbidden = self.injector.is_avoided(visit.node) or self.injector.only_reads(visit.node)
+        forbidden = self.worker.is_avoided(visit.node) or self.worker.only_reads(visit.node)
         returned = visit.answers >= ENOUGH or self._undone_s(visit) > RETURN_S
         return forbidden or returned or not self.worker.is_running
 
@@ -120,5 +110,5 @@ class LastWrites:
         first client takes another key at once, which no thread has used.
         """
         if len(spare) < 2:
-            spare.append(self.workload.last_writes())
-        return spare.pop(0) if len(spare) > 1 else self.workload.last_writes()
+            spare.append(self.take_key())
+        return spare.pop(0) if len(spare) > 1 else self.take_key()

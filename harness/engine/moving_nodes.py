@@ -7,7 +7,7 @@ from functools import partial
 
 from harness.core.cluster import Cluster
 from harness.core.operations import OR_PEER, Call, Completion
-from harness.engine.client_start import await_started
+from harness.core.traits import ClientTraits
 from harness.engine.clients import MakeClient
 
 
@@ -29,7 +29,7 @@ class FollowingClient:
 
     async def await_started(self) -> None:
         """Waits until the client can send a call."""
-        await await_started(self._client)
+        await ClientTraits.of(self._client).await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call."""

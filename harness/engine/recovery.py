@@ -39,7 +39,7 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
     if supervised:
         await supervised.await_restarts()
     began_ns = journal.now()
-    was_dead = injector.seen.sets_pace and not supervised and await all_exited(cluster)
+    was_dead = injector.paced and not supervised and await all_exited(cluster)
     try:
         await _start_again(cluster, {*exited, *(node for it in records for node in it.not_back)})
         await injector.undo_rest()
@@ -142,7 +142,7 @@ async def _no_recovery(
         reason = f"no recovery within {limit_s:.0f} s from {_unfinished(left)}"
     nodes = named_in(words, cluster.nodes)
     # A real server that may refuse damaged data must not hide one that has no such reason.
-    damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.seen.sets_pace else ()
+    damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.paced else ()
     for node in sorted(cluster.nodes, key=lambda node: node in damaged):
         if await _exits_again(cluster, node):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)

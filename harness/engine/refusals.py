@@ -20,7 +20,7 @@ def unless_refused(
 
     An outage that had already lasted ``allowed_s`` before the damage stays a violation.
     """
-    if result is None or result.verdict is not Verdict.INVALID or not injector.seen.sets_pace:
+    if result is None or result.verdict is not Verdict.INVALID or not injector.paced:
         return result
     anomaly = result.anomalies[0]
     for fault, nodes in reversed(injector.claims.of(MAY_EXIT_LATER).by_fault.items()):

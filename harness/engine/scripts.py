@@ -10,6 +10,7 @@ from itertools import zip_longest
 from harness.core.operations import FIRST_FINAL, OR_PEER, Call, Completion, History, Operation
 from harness.core.plan import Plan, Script, ScriptedCall
 from harness.core.protocols import Workload
+from harness.core.traits import WorkloadTraits
 
 AT_ONCE_NS = 50_000
 """Two calls of a thread count as simultaneous if the time between them is at most this.
@@ -46,7 +47,7 @@ def _threads(plan: Plan, history: History) -> tuple[tuple[str, ...], dict[int, i
     away = (
         it.node != clients[it.process % len(clients)] for it in history.operations if not it.final
     )
-    moves = plan.script is None and (plan.runtime != "sim" or any(away))
+    moves = plan.script is None and (not plan.simulated or any(away))
     for it in history.operations:
         if it.final:
             continue
@@ -133,9 +134,9 @@ class Scripted:
     def __init__(self, script: Script, like: Workload) -> None:
         self.script = script
         self.name, self.model, self.checkers = like.name, like.model, like.checkers
-        self.defines = getattr(like, "defines", ())
-        self.catch_up = getattr(like, "catch_up", None)
-        self.application = getattr(like, "application", None)
+        traits = WorkloadTraits.of(like)
+        self.defines, self.catch_up = traits.defines, traits.catch_up
+        self.application = traits.application
         calls = (*(it.call for it in script.calls), *(call for _, call in script.final))
         self.functions = frozenset(call.f for call in calls)
         self._last_ns: dict[int, int] = {}

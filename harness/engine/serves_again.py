@@ -143,7 +143,7 @@ def in_hindsight(result: CheckResult, record: RunRecord) -> CheckResult:
     if result.checker == OUTAGES and result.word == IDLE and result.figures.get("longest_ms"):
         return replace(result, figures={UNJUDGED: result.reason, **result.figures})
     passed = result.checker == LIVENESS and result.verdict is Verdict.VALID
-    if not passed or TRIED in result.figures or not record.plan or record.plan.runtime == "sim":
+    if not passed or TRIED in result.figures or not record.plan or record.plan.simulated:
         return result
     spec = record.plan.spec
     for service in services(record.history.operations):

@@ -9,7 +9,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from harness.core.cluster import Cluster
-from harness.core.settings import ADVICE, LIMIT_S, AsksClient, Settings, has_settings
+from harness.core.settings import ADVICE, LIMIT_S, Settings, has_settings
+from harness.core.traits import TargetTraits
 
 POLL_S = 0.005
 CLEAN_UP_S = 1.5
@@ -27,8 +28,8 @@ async def ask_settings(target: Any, cluster: Cluster, *, simulated: bool) -> Set
         found |= await _in_task(own)
     elif has_settings(target):
         found |= await _in_thread(target.settings, simulated=simulated)
-    if isinstance(target, AsksClient):
-        found |= await _in_task(lambda: target.client_settings(cluster))
+    if ask := TargetTraits.of(target).client_settings:
+        found |= await _in_task(lambda: ask(cluster))
     return found
 
 

@@ -6,9 +6,7 @@ It creates the target again from the options of the run, and asks the harness fo
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import os
-import signal
 import socket
 import threading
 import traceback
@@ -152,26 +150,8 @@ class _Clients:
             await client.close()
 
 
-def _die_with_harness() -> None:
-    """Lets Linux kill this group of processes when the input closes, even if a driver hangs.
-
-    Other systems need a thread, which needs Python's global lock.
-    """
-
-    def wait() -> None:
-        os.read(0, 1)
-        os.killpg(0, signal.SIGKILL)
-
-    if hasattr(fcntl, "F_SETSIG"):
-        fcntl.fcntl(0, fcntl.F_SETOWN, -os.getpgrp())
-        fcntl.fcntl(0, fcntl.F_SETSIG, signal.SIGKILL)
-        fcntl.fcntl(0, fcntl.F_SETFL, os.O_ASYNC)
-    threading.Thread(target=wait, daemon=True).start()
-
-
 def main(requests: int, questions: int) -> None:
     """Serves the harness. The arguments are the descriptors of two sockets."""
-    _die_with_harness()
     for descriptor in (requests, questions):
         os.set_inheritable(descriptor, False)
     asyncio.run(_Clients(Connection(questions)).serve(socket.socket(fileno=requests)))

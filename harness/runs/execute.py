@@ -24,12 +24,16 @@ from harness.core.plan import VM
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop
+from harness.core.tasks import running_loop
+from harness.core.traits import WorkloadTraits
 from harness.core.user_code import blamed, save_details
 from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
+from harness.engine.overload import unless_unfinished
 from harness.reports.console import Console
 from harness.reports.words import folder_command
 from harness.runs.alarm import Alarm
+from harness.runs.deadline import Deadline
 from harness.runs.homes import tidy_homes
 from harness.runs.interruptible import Interruptible
 from harness.runs.judge.cause import with_cause
@@ -54,6 +58,7 @@ def run_once(
     out: Path,
     explain: Callable[[RunRecord], RunRecord] = lambda it: it,
     doubt: Callable[[RunRecord], str] = lambda _: "",
+    stop: Deadline | None = None,
 ) -> RunRecord:
     """Makes a run, shows it on the console, and writes its report.
 
@@ -61,14 +66,14 @@ def run_once(
     ``doubt`` can give a reason why a run without a violation is inconclusive.
     """
     with closing(Console()) as console:
-        record = run_quietly(run, out, console)
+        record = run_quietly(run, out, console, stop=stop)
         if reason := doubt(record):
             record = replace(record, ending=with_doubt(record.ending, reason))
             save_judgement(record.folder, record.ending, record.results, record.digest)
         console(RunEnded(record.ending, record.results, record.folder))
         console.verdict(record)
         try:
-            record = with_cause(explain(_with_played_scripts(run, record)), store=True)
+            record = with_cause(explain(_with_played_scripts(run, record, stop)), store=True)
             report = reports.build(record)
             reports.write_if_possible(report)
             console.details(report)
@@ -90,7 +95,8 @@ def run_quietly(
     """Makes a run and checks it, but writes no report.
 
     If ``checkers`` is given, the run's other checks are left out. Another thread can set ``stop``
-    to end the run. A run that is ended by ``stop`` or by an :class:`Alarm` is stored unchecked.
+    to end the run. A run that is ended by ``stop`` or by an :class:`Alarm` is stored unchecked,
+    unless ``stop`` is a :class:`Deadline`.
 
     Raises:
         UsageError: the nodes are on other machines, and the user does not allow the run.
@@ -100,7 +106,7 @@ def run_quietly(
     plan = run.plan
     folder = RunFolder.create(out, plan.spec)
     define_functions(run.workload)  # Another run may have used the same names since.
-    folder.save_plan(plan, getattr(run.workload, "defines", ()))
+    folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
     setup = SetupRecorder(plan, folder.path, simulated=run.simulated)
     with reporting_full_disk(folder.path), closing(folder):
         observer(RunStarted(plan, folder.path))
@@ -112,11 +118,14 @@ def run_quietly(
             with Alarm() as alarm:
                 conducted = _conduct(run, folder, (setup, observer), Interruptible(alarm, stop))
                 tidy_homes(folder.nodes)
-        if stop is not None and stop.is_set():
+        limits = Limits()
+        if isinstance(stop, Deadline):
+            limits = stop.limits()
+        elif stop is not None and stop.is_set():
             raise KeyboardInterrupt
         names = [name for name in run.checkers if checkers is None or name in checkers]
-        application = getattr(run.workload, "application", None)
-        record = _judge(names, folder, conducted, observer, application)
+        application = WorkloadTraits.of(run.workload).application
+        record = _judge(names, folder, conducted, observer, application, limits)
         save_judgement(folder.path, record.ending, record.results, record.digest)
     with_setup = partial(setup.added_to, record)
     return record.extras.attempt(
@@ -131,7 +140,7 @@ def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> 
         record = run_quietly(run, out, stop=stop)
         return _with_played_scripts(run, record, stop) if plays_scripts else record
 
-    if not _has_running_loop():
+    if not running_loop():
         return make()
     confirm_run(run)  # In the other thread, Ctrl-C would not end the question.
     stop = threading.Event()
@@ -159,14 +168,6 @@ def _with_played_scripts(
     )
 
     return with_played_scripts(run, record, stop)
-
-
-def _has_running_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 def _conduct(
@@ -202,6 +203,7 @@ def _judge(
     done: Recording,
     observer: Subscriber,
     application: Application | None,
+    limits: Limits,
 ) -> RunRecord:
     """Runs the checks on the data in the run's folder, and adds their results to the record."""
     observer(PhaseBegan(done.duration_ns, "check"))
@@ -218,6 +220,7 @@ def _judge(
         # A check that fails in its explanation has still proven the violation.
         proven = unexplained.pop(result.checker, result)
         result = result if result.verdict is Verdict.INVALID else proven
+        result = result if record.noticed else unless_unfinished(result, done.results)
         results.append(result)
         observer(Checked(done.duration_ns, result))
 
@@ -227,7 +230,7 @@ def _judge(
         )
         try:
             further = unplanned(folder.meta.checkers, evidence)
-            run_checks([*map(plugins.checker, checkers), *further], evidence, Limits(), keep)
+            run_checks([*map(plugins.checker, checkers), *further], evidence, limits, keep)
         except KeyboardInterrupt as error:
             done.error, done.interrupted = error, True
         except Exception as error:

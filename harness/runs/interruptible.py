@@ -35,7 +35,12 @@ class Interruptible:
             handled = []  # Python handles signals only in the main thread
         try:
             with asyncio.Runner(loop_factory=new_loop) as runner:
-                runner.run(self._listening(work, handled))
+                try:
+                    runner.run(self._listening(work, handled))
+                except OSError:
+                    # A full disk stops a simulation's loop, and then fails its clean-up too.
+                    runner.get_loop().set_exception_handler(lambda *_: None)
+                    raise
         except (KeyboardInterrupt, asyncio.CancelledError):
             self.interrupted = True
             raise

@@ -8,10 +8,7 @@ process has no data that could be lost. Its program is :mod:`harness.runs.client
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
 import socket
-import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -20,6 +17,7 @@ from itertools import count
 from multiprocessing.connection import Connection, Pipe
 from typing import Any
 
+from harness.core.children import Child
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import EnvironmentFailure
 from harness.core.operations import Call, Completion
@@ -119,9 +117,8 @@ class _Process:
             # A process is in the network of the thread that starts it.
             spawn = _spawn(theirs.fileno(), asking.fileno())
             started = asyncio.run_coroutine_threadsafe(spawn, client_loop(self._cluster) or loop)
-            self._held.push_async_callback(
-                asyncio.to_thread, _reap, await asyncio.wrap_future(started)
-            )
+            child = await asyncio.wrap_future(started)
+            self._held.push_async_callback(child.stop, CLOSE_S)
         loop.add_reader(questions, self._tell, questions)
         self._held.callback(loop.remove_reader, questions)
 
@@ -166,20 +163,9 @@ class _Process:
             asyncio.get_running_loop().remove_reader(questions)
 
 
-async def _spawn(*descriptors: int) -> subprocess.Popen[bytes]:
-    """The process ends when its input closes. In its own session it does not receive Ctrl-C."""
+async def _spawn(*descriptors: int) -> Child:
     command = [sys.executable, "-u", "-c", _PROGRAM, *map(str, (*descriptors, *sys.path))]
-    return subprocess.Popen(  # noqa: ASYNC220
-        command, stdin=subprocess.PIPE, pass_fds=descriptors, start_new_session=True
-    )
-
-
-def _reap(process: subprocess.Popen[bytes]) -> None:
-    with process:
-        with suppress(subprocess.TimeoutExpired):
-            process.wait(CLOSE_S)
-        with suppress(OSError):
-            os.killpg(process.pid, signal.SIGKILL)
+    return Child(command, stdout=None, stderr=None, pass_fds=descriptors)
 
 
 @dataclass(frozen=True, slots=True)

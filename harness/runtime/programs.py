@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.core.children import last_lines
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.programs import CONDA, Program, kept
 
@@ -167,4 +168,4 @@ def _install(origin: str, command: Sequence[str]) -> None:
 
 
 def _last_line(text: str) -> str:
-    return (text.strip().splitlines() or ["no reason given"])[-1]
+    return last_lines(text, 1) or "no reason given"

@@ -8,16 +8,16 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
-import os
 import socket
-import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Any, Protocol
+from subprocess import PIPE
+from typing import Any, Protocol
 
 import harness
 from harness.agent import PROTOCOL
+from harness.core.children import Child
 from harness.core.errors import EnvironmentFailure
 from harness.core.tasks import shielded
 
@@ -27,8 +27,8 @@ ANSWER_S = 15.0
 HARNESS = str(Path(harness.__file__).resolve().parents[1])
 """The folder that holds the package ``harness`` on this host."""
 
-_END_S = 5.0
-_LAST_LINES, _LAST_BYTES = 5, 4096
+END_S = 5.0
+LAST_LINES = 5
 
 _BOOT = (
     "import sys; sys.path.insert(0, sys.argv.pop(1)); "
@@ -213,70 +213,50 @@ class Agent:
 class SubprocessTransport:
     """A connection to an agent that is a child process of the harness. :meth:`start` creates it."""
 
-    def __init__(self, process: asyncio.subprocess.Process, stderr: IO[bytes]) -> None:
-        self._process, self._stderr = process, stderr
-        self._last_lines = ""
+    def __init__(
+        self, child: Child, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        self._child, self._reader, self._writer = child, reader, writer
 
     @classmethod
     async def start(cls, argv: Sequence[str], pass_fds: Sequence[int] = ()) -> SubprocessTransport:
-        """Starts the agent in a session of its own, so that Ctrl-C reaches only the harness.
+        """Starts the agent. It outlives the harness, because it must undo the faults.
 
         Raises:
             EnvironmentFailure: the program cannot be started.
         """
-        # The end of a pipe may never come, because ssh can pass it on to a shared connection.
-        stderr = tempfile.TemporaryFile()  # noqa: SIM115
         try:
-            process = await asyncio.create_subprocess_exec(
-                *argv,
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=stderr,
-                pass_fds=pass_fds,
-                start_new_session=True,
-                limit=1 << 24,
-            )
-        except BaseException as error:
-            stderr.close()
-            if isinstance(error, OSError):
-                raise EnvironmentFailure(f"cannot start the agent: {error}") from error
+            child = Child(argv, stdin=PIPE, stdout=PIPE, pass_fds=pass_fds)
+        except OSError as error:
+            raise EnvironmentFailure(f"cannot start the agent: {error}") from error
+        child.detach()
+        loop = asyncio.get_running_loop()
+        try:
+            reader = await child.reader(1 << 24)
+            pipe = await loop.connect_write_pipe(asyncio.streams.FlowControlMixin, child.stdin)
+        except BaseException:
+            child.close()
             raise
-        return cls(process, stderr)
+        return cls(child, reader, asyncio.StreamWriter(*pipe, None, loop))
 
     async def send(self, line: bytes) -> None:
-        assert self._process.stdin is not None
-        self._process.stdin.write(line)
-        await self._process.stdin.drain()
+        self._writer.write(line)
+        await self._writer.drain()
 
     async def receive(self) -> bytes:
-        assert self._process.stdout is not None
-        line = await self._process.stdout.readline()
+        line = await self._reader.readline()
         if not line.endswith(b"\n"):
-            await self._has_ended(_END_S)  # so that ``last_lines`` is complete
+            await self._child.ended(END_S)  # so that ``last_lines`` is complete
             return b""
         return line
 
-    async def close(self, limit_s: float = _END_S) -> None:
+    async def close(self, limit_s: float = END_S) -> None:
         """Closes the input. Kills the process if it has not ended after ``limit_s``."""
-        assert self._process.stdin is not None
-        self._process.stdin.close()
-        if not await self._has_ended(limit_s):
-            # A shared connection of ssh keeps the pipes open after the process has ended.
-            self._process._transport.close()  # type: ignore[attr-defined]
-            await self._process.wait()
-        self.last_lines()
-        self._stderr.close()
+        self._writer.close()
+        await self._child.ended(limit_s)  # A cancellation must not kill an agent that cleans up.
+        if self._writer.transport.get_write_buffer_size():
+            self._writer.transport.abort()
+        await self._child.stop()
 
     def last_lines(self) -> str:
-        if not self._stderr.closed:
-            size = os.fstat(self._stderr.fileno()).st_size
-            end = os.pread(self._stderr.fileno(), _LAST_BYTES, max(0, size - _LAST_BYTES))
-            lines = filter(None, map(str.strip, end.decode(errors="replace").splitlines()))
-            self._last_lines = "; ".join([*lines][-_LAST_LINES:])
-        return self._last_lines
-
-    async def _has_ended(self, limit_s: float) -> bool:
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._process.wait(), limit_s)
-            return True
-        return False
+        return self._child.last_lines(LAST_LINES)

@@ -80,7 +80,7 @@ class RunFolder:
         try:
             path = _create_unique(out / spec.name, f"{stamp}-{spec.seed}")
             (path / NODES).mkdir()
-            _point(out / "latest", path)
+            point_to_latest(out, path)
             folder = cls(path, Meta(STORED[META].version, started.isoformat(timespec="seconds")))
             folder._update()
         except OSError as error:
@@ -210,12 +210,12 @@ def _create_unique(parent: Path, name: str) -> Path:
             return path
 
 
-def _point(link: Path, path: Path) -> None:
-    """Replaces the symlink in one step, so that ``latest`` always exists."""
-    half = link.with_name(f".{link.name}.{os.getpid()}")
+def point_to_latest(out: Path, path: Path) -> None:
+    """Replaces the link ``latest`` in one step, so that it always exists."""
+    half = out / f".latest.{os.getpid()}"
     half.unlink(missing_ok=True)
-    half.symlink_to(path.relative_to(link.parent), target_is_directory=True)
-    half.replace(link)
+    half.symlink_to(path.relative_to(out), target_is_directory=True)
+    half.replace(out / "latest")
 
 
 def _open_to_append(path: Path) -> BinaryIO:

@@ -6,6 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from statistics import median
 from typing import TypeAlias
 
@@ -66,6 +67,10 @@ class RunSummary:
         faults: the nemesis of each fault that took effect.
         operations: the number of successful operations.
         only_read: whether all of them were reads. Only suites determine it.
+        overloaded: whether the machine was so busy that the run may have suffered.
+        cut: the phase in which the budget ended, if this has cost the run its verdict.
+        folder: the folder of the run, if it stays.
+        output, json: what such a run would print, without and with ``--json``.
     """
 
     spec: RunSpec
@@ -90,6 +95,11 @@ class RunSummary:
     faults: tuple[str, ...] = field(default=(), kw_only=True)
     operations: int = field(default=0, kw_only=True)
     only_read: bool = field(default=False, kw_only=True)
+    overloaded: bool = field(default=False, kw_only=True)
+    cut: str = field(default="", kw_only=True)
+    folder: Path | None = field(default=None, kw_only=True)
+    output: str = field(default="", kw_only=True)
+    json: str = field(default="", kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,13 +7,12 @@ is open. The rules for changes matter only while the nodes disagree about the me
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from random import Random
 
 from harness.core import operators
-from harness.core.cluster import Cluster
 from harness.core.faults import Proof
 from harness.core.protocols import (
     FaultContext,
@@ -53,8 +52,6 @@ COMMIT_S = 0.2
 SETTLE_S = 0.08
 RIVAL_S = 0.5
 """How long a round waits for a leader on the old leader's side. There may never be one."""
-
-Change = Callable[[Cluster, str, float], Awaitable[None]]
 
 
 def _commit_s(context: FaultContext) -> float:

@@ -143,7 +143,9 @@ class Survivors(Steering):
         "kill": Variant("as with cut, and each leader is killed"),
         "stepwise": Variant("each leader is cut off after a few hops of packets", by_name=True),
         "witness": Variant("only one node of the next majority has the last writes", by_name=True),
-        "witness-flip": Variant("as with witness, and bits of its data flip", "disk", by_name=True),
+        "witness-flip": Variant(
+            "as with witness, and bits of its data flip", "disk", by_name=True, damages=True
+        ),
         "witness-power": Variant(
             "as with witness, and that node loses its power", "power", by_name=True
         ),

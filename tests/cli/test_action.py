@@ -16,7 +16,7 @@ import pytest
 from tests.cli.commands import ROOT
 from tests.cli.github import GitHub, Job
 from tests.conftest import unavailable
-from tests.unit.test_docs import blocks
+from tests.doc_pages import blocks
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import ROOT, harness, need
-from tests.unit.test_docs import BLOCK, PAGES
+from tests.doc_pages import BLOCK, PAGES
 
 pytestmark = pytest.mark.soak
 

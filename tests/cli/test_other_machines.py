@@ -252,11 +252,7 @@ def test_a_suite_asks_again_when_it_is_resumed(terminal: Terminal) -> None:
 
 
 def test_dask_workers_get_no_runs_on_other_machines(monkeypatch: pytest.MonkeyPatch) -> None:
-    def distribute(_address, _job, simulated, real):
-        assert [*simulated, *real] == []
-        yield from ()
-
-    monkeypatch.setattr("harness.runs.series.suite.distribute", distribute)
+    monkeypatch.delattr("harness.runs.series.suite.DaskExecutor")
     Path("harness.toml").write_text(CONFIG)
     assert harness("suite --seeds 1 --scheduler unused --yes").returncode in RAN
     assert calls("provision") == ["provision a b"]

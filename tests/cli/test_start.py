@@ -15,7 +15,7 @@ from tests.cli.commands import command, environment
 
 LOADED = "from harness.cli import main; main(); import json, sys; print(json.dumps([*sys.modules]))"
 SLOW = {"asyncio", "docker", "hypothesis", "importlib.metadata", "jinja2", "msgspec", "rich"}
-OURS = ("harness.cli", "harness.core")
+OURS = ("harness.cli", "harness.core", "harness.privacy")
 """The only packages of this project that may be imported if no command is given."""
 
 

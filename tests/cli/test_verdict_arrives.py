@@ -212,7 +212,8 @@ def test_swarm_and_guided_choose_runs_that_can_start(options: dict[str, str]) ->
     spec, system = first.plan.spec, first.system
     workloads = set()
     for given in (replace(spec, seed=seed) for seed in range(20)):
-        guided = next(filter(None, GuidedSearch(given, 1, system)))
+        guided = GuidedSearch(given, 1, system).next()
+        assert guided
         for chosen in (guided, with_enough_nodes(swarm(given, system), spec.nodes)):
             workloads.add(prepare(chosen).workload.name)
     assert (len(workloads) == 1) == ("workload" in options)

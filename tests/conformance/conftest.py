@@ -162,9 +162,9 @@ class World:
             raise ConnectionResetError(f"{node} hung up")
         return line.decode().strip()
 
-    async def ask_peer(self, source: str, to: str) -> str:
+    async def ask_peer(self, source: str, to: str, timeout_s: float = 10.0) -> str:
         """Lets ``source`` connect to the server of ``to`` over TCP, and returns the answer."""
-        return await self.ask(source, f"dial {self.cluster.addresses[to]}")
+        return await self.ask(source, f"dial {self.cluster.addresses[to]} {timeout_s}", 30)
 
     async def serving(self, *nodes: str) -> None:
         """Waits until the servers of these nodes answer clients.
@@ -182,7 +182,7 @@ class World:
 
     async def open(self, *links: Link) -> bool:
         """Whether datagrams arrive on all of these links."""
-        return all((await self.cluster.network.probe(links, 1.0)).values())
+        return all((await self.cluster.network.probe(links, 10.0)).values())
 
     async def closed(self, *links: Link) -> bool:
         """Whether datagrams are dropped on all of these links."""

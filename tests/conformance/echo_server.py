@@ -5,7 +5,7 @@ It answers commands over TCP on :data:`PORT`, one line each:
 - ``echo X``: X.
 - ``count``: adds 1 to a number that is kept in a file, and answers the new number.
 - ``now``, ``wall``: the monotonic clock and the wall clock.
-- ``dial ADDRESS``: the answer of a peer over TCP, or the error's name.
+- ``dial ADDRESS SECONDS``: the answer of a peer over TCP within this time, or the error's name.
 - ``flood ADDRESS N``: sends N datagrams to a peer.
 - ``heard ADDRESS``: the number of datagrams from a peer.
 - ``spread ADDRESS N``: sends N small messages to a peer, 1 ms apart. Answers the time between the
@@ -81,10 +81,9 @@ def flood(address: str, number: int) -> str:
     return "done"
 
 
-def dial(address: str) -> str:
+def dial(address: str, timeout_s: float) -> str:
     try:
-        with socket.create_connection((address, PORT), 0.5) as made:
-            made.settimeout(0.5)
+        with socket.create_connection((address, PORT), timeout_s) as made:
             made.sendall(b"echo hello\n")
             return made.recv(100).decode().strip()
     except socket.timeout:  # noqa: UP041  # In Python 3.9, this is another class.
@@ -200,7 +199,7 @@ COMMANDS: dict[str, Callable[..., str]] = {
     "count": count,
     "wall": lambda: str(time.time_ns()),
     "now": lambda: str(time.monotonic_ns()),
-    "dial": dial,
+    "dial": lambda address, timeout_s: dial(address, float(timeout_s)),
     "flood": lambda address, number: flood(address, int(number)),
     "heard": lambda address: str(heard.get(address, 0)),
     "spread": lambda address, number: spread(address, int(number)),

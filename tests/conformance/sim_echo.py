@@ -12,9 +12,6 @@ from dataclasses import dataclass, field
 
 from harness.core.simulation import Host
 
-DIAL_MS = 500
-"""How long a node waits for the answer of a peer. The real echo server has the same limit."""
-
 Answer = Callable[[int, Mapping[str, object]], None]
 
 
@@ -60,7 +57,8 @@ class EchoServer:
             case "count":
                 answer(200, {"answer": self._count()})
             case "dial":
-                self._ask(Question(arguments[0], word, 1, self._now() + DIAL_MS, answer))
+                due_ms = self._now() + round(float(arguments[1]) * 1000)
+                self._ask(Question(arguments[0], word, 1, due_ms, answer))
             case "spread":
                 times = int(arguments[1])
                 self._ask(Question(arguments[0], word, times, self._now() + 5000, answer))

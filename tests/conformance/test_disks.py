@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks, PowerControl
 from harness.core.units import MILLISECOND
-from tests.conformance.conftest import World
+from tests.conformance.conftest import World, until
 
 pytestmark = pytest.mark.kernel
 
@@ -170,18 +170,20 @@ def test_a_disk_that_is_slow(world: World, disks: DiskControl) -> None:
 
 
 def test_a_disk_of_a_low_rate(world: World, disks: DiskControl) -> None:
+    async def sync_is_quick() -> bool:
+        done = await world.ask("n1", f"sync {'x' * 20_000}", 30)
+        return int(done.removeprefix("done ")) < 200
+
     async def body() -> None:
         await fresh(world)
         before = (await disks.counts("n1")).limited
         await disks.trouble("n1", DiskTrouble(bytes_per_s=100_000))
         # The blocks of the file and of the journal are at least the 20,000 bytes themselves.
-        done = await world.ask("n1", f"sync {'x' * 20_000}", 30)
-        assert int(done.removeprefix("done ")) >= 200
+        assert not await sync_is_quick()
         assert (await disks.counts("n1")).limited > before
         await disks.trouble("n1", SOUND)
         after = (await disks.counts("n1")).limited
-        done = await world.ask("n1", f"sync {'x' * 20_000}", 30)
-        assert int(done.removeprefix("done ")) < 200
+        await until(sync_is_quick)
         assert (await disks.counts("n1")).limited == after
 
     world.run(body())

@@ -159,6 +159,7 @@ class Harness:
         self.process.stdout.close()
 
 
+@pytest.mark.alone
 def test_a_killed_harness_leaves_nothing_that_runs(
     engine: Engine, run_id: str, tmp_path: Path
 ) -> None:
@@ -179,6 +180,7 @@ def test_a_killed_harness_leaves_nothing_that_runs(
     assert rules <= host_rules()
 
 
+@pytest.mark.alone
 def test_a_killed_agent_leaves_what_clean_removes(
     engine: Engine, run_id: str, tmp_path: Path
 ) -> None:

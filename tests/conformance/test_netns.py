@@ -23,7 +23,8 @@ import harness
 from harness.core.cluster import LinkBehaviour, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.netns import NetnsRuntime
-from tests.conformance.conftest import SERVER
+from tests import audit
+from tests.conformance.conftest import SERVER, until
 from tests.conftest import unavailable
 
 pytestmark = pytest.mark.netns
@@ -160,6 +161,7 @@ def test_a_killed_agent_takes_the_cluster_with_it(which: str, tmp_path: Path) ->
 
 
 def test_leaving_the_context_ends_everything(tmp_path: Path) -> None:
+    groups = set(audit.groups(os.getpid()))
     others = descendants(os.getpid())
 
     async def body() -> set[int]:
@@ -172,7 +174,7 @@ def test_leaving_the_context_ends_everything(tmp_path: Path) -> None:
     assert len(below) >= 3
     assert not below & set(parents())
     assert (tmp_path / "n1/log.txt").exists()
-    assert not NetnsRuntime().leftovers()
+    assert set(audit.groups(os.getpid())) <= groups
 
 
 def test_packets_pass_when_the_shaping_helper_dies(tmp_path: Path) -> None:
@@ -190,7 +192,13 @@ def test_packets_pass_when_the_shaping_helper_dies(tmp_path: Path) -> None:
             counted = (await network.shaped())[link]
             os.kill(helper, signal.SIGKILL)
             eventually(lambda: helper not in parents())
-            assert (await network.round_trip(link) or 1 << 60) < 80_000_000
+
+            async def is_not_delayed() -> bool:
+                took = await network.round_trip(link)
+                assert took is not None
+                return took < 80_000_000
+
+            await until(is_not_delayed)
             with pytest.raises(EnvironmentFailure, match="the helper that delays packets has died"):
                 await network.shaped()
             # The next request starts a new helper, and the counts continue.

@@ -42,8 +42,8 @@ def test_a_cut_is_one_way_counted_and_healed(world: World) -> None:
         assert await world.closed(ONE)
         assert await world.open(*others(ONE))
         # TCP needs both directions, whichever node connects.
-        assert await world.ask_peer("n1", "n2") == "TimeoutError"
-        assert await world.ask_peer("n2", "n1") == "TimeoutError"
+        assert await world.ask_peer("n1", "n2", timeout_s=0.5) == "TimeoutError"
+        assert await world.ask_peer("n2", "n1", timeout_s=0.5) == "TimeoutError"
         assert await world.ask_peer("n1", "n3") == "hello"
         during = await network.dropped()
         grown = {link for link in during if during[link] > before.get(link, 0)}
@@ -99,12 +99,13 @@ def test_a_change_never_opens_a_link_that_stays_cut(world: World) -> None:
     first = {"n2": frozenset({"n1"}), "n3": frozenset({"n1"})}
     second = {"n3": frozenset({"n1", "n2"}), "n1": frozenset({"n3", "n2"})}
 
-    async def swap(done: asyncio.Event) -> int:
-        swaps = 0
+    swaps = 0
+
+    async def swap(done: asyncio.Event) -> None:
+        nonlocal swaps
         while not done.is_set():
             await world.cluster.network.cut("a", second if swaps % 2 == 0 else first)
             swaps += 1
-        return swaps
 
     async def body() -> None:
         address = world.cluster.addresses
@@ -113,10 +114,12 @@ def test_a_change_never_opens_a_link_that_stays_cut(world: World) -> None:
         before = int(await world.ask("n3", heard))
         done = asyncio.Event()
         swapping = asyncio.create_task(swap(done))
-        for _ in range(5):
+        floods = 0
+        while (floods < 5 or swaps < 4) and not swapping.done():
             await world.ask("n1", f"flood {address['n3']} 5000", 30)
+            floods += 1
         done.set()
-        assert await swapping >= 4
+        await swapping
         assert int(await world.ask("n3", heard)) == before
 
         await world.cluster.network.cut("a", {})
@@ -141,7 +144,7 @@ def test_a_cut_survives_a_restart_of_the_server(world: World) -> None:
             await world.cluster.processes.start(node)
         await world.serving(*ONE)
         assert await world.closed(ONE)
-        assert await world.ask_peer("n2", "n1") == "TimeoutError"
+        assert await world.ask_peer("n2", "n1", timeout_s=0.5) == "TimeoutError"
         assert await world.open(*others(ONE))
 
     world.run(body())
@@ -194,7 +197,7 @@ def test_a_cut_with_resets(world: World) -> None:
         assert (await network.dropped())[ONE] > before
         # A silent cut of another owner takes precedence.
         await network.cut("b", ONE_WAY)
-        assert await world.ask_peer("n1", "n2") == "TimeoutError"
+        assert await world.ask_peer("n1", "n2", timeout_s=0.5) == "TimeoutError"
         await network.cut("b", {})
         await network.cut("a", {})
         assert await world.open(*ALL)

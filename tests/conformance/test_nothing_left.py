@@ -65,7 +65,7 @@ def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_pat
             run.until(run.under_fault)
         dies.send(KILL)
         dies.ended()
-        # The tests of the other runtime run at the same time, and look at their own leftovers.
+        # A test of the other runtime may expect its leftovers at the same time.
         with patch("harness.runs.plan.plugins.found", return_value=[runtime]):
             cleaned = harness("clean", cwd=tmp_path)
         assert cleaned.returncode == 0, cleaned.stdout + cleaned.stderr

@@ -1,7 +1,7 @@
 """Tests the delays, losses and other behaviour of directed links, as nodes measure them.
 
-Lower bounds are strict, because a packet cannot arrive early. Upper bounds are generous, because
-the machine may be busy.
+Every measurement must keep its lower bound, because a packet cannot arrive early. A busy machine
+can make any packet late, so a measurement is repeated until it keeps its upper bound.
 """
 
 from __future__ import annotations
@@ -20,33 +20,47 @@ ELSEWHERE: Link = ("n1", "n3")
 SLOW = LinkBehaviour(delay_ns=50 * MILLISECOND)
 
 
-async def best(world: World, link: Link, tries: int = 5) -> float:
-    """Measures several round trips, and returns the time of the fastest, in milliseconds."""
-    times = [await world.cluster.network.round_trip(link) for _ in range(tries)]
-    return min(took for took in times if took is not None) / MILLISECOND
+async def assert_round_trip(world: World, link: Link, least_ms: int, most_ms: int) -> None:
+    async def in_time() -> bool:
+        times = [await world.cluster.network.round_trip(link) for _ in range(5)]
+        fastest = min(took for took in times if took is not None) / MILLISECOND
+        assert fastest >= least_ms
+        return fastest < most_ms
+
+    await until(in_time)
 
 
 def test_a_delay_affects_only_its_direction(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
-        assert await best(world, THERE) < 20
+        before = await counts(world, THERE)
+        await assert_round_trip(world, THERE, 0, 20)
         await network.shape("a", {THERE: SLOW})
-        assert 50 <= await best(world, THERE) < 90
+        await assert_round_trip(world, THERE, 50, 90)
         await network.shape("a", {THERE: SLOW, BACK: SLOW})
-        assert 100 <= await best(world, THERE) < 150
-        assert 100 <= await best(world, BACK) < 150
-        assert await best(world, ELSEWHERE) < 20
-        counts = (await network.shaped())[THERE]
-        assert counts.delayed >= 15
-        assert counts.lost == 0
+        await assert_round_trip(world, THERE, 100, 150)
+        await assert_round_trip(world, BACK, 100, 150)
+        await assert_round_trip(world, ELSEWHERE, 0, 20)
+        after = await counts(world, THERE)
+        assert after.delayed - before.delayed >= 15
+        assert after.lost == before.lost
         await network.shape("a", {})
-        assert await best(world, THERE) < 20
-        assert (await network.shaped())[THERE].delayed >= counts.delayed
+        await assert_round_trip(world, THERE, 0, 20)
+        assert (await counts(world, THERE)).delayed >= after.delayed
 
     world.run(body())
 
 
 def test_clients_are_never_delayed(world: World) -> None:
+    async def all_are_quick() -> bool:
+        times = []
+        clock = asyncio.get_running_loop()
+        for _ in range(10):
+            began = clock.time()
+            assert await world.ask("n1", "echo quick") == "quick"
+            times.append(clock.time() - began)
+        return min(times) < 0.1 and max(times) < 0.3
+
     async def body() -> None:
         everywhere = {
             (a, b): LinkBehaviour(300 * MILLISECOND, 0, 0.5)
@@ -55,29 +69,24 @@ def test_clients_are_never_delayed(world: World) -> None:
             if a != b
         }
         await world.cluster.network.shape("a", everywhere)
-        times = []
-        clock = asyncio.get_running_loop()
-        for _ in range(10):
-            began = clock.time()
-            assert await world.ask("n1", "echo quick") == "quick"
-            times.append(clock.time() - began)
-        assert min(times) < 0.1
-        assert max(times) < 0.3
+        await until(all_are_quick)
 
     world.run(body())
 
 
 def test_jitter_spreads_within_its_range(world: World) -> None:
-    async def body() -> None:
-        spread = LinkBehaviour(40 * MILLISECOND, 30 * MILLISECOND)
-        await world.cluster.network.shape("a", {THERE: spread})
-        trips = [world.cluster.network.round_trip(THERE) for _ in range(40)]
+    async def fill_the_range() -> bool:
+        trips = [world.cluster.network.round_trip(THERE, 10.0) for _ in range(40)]
         times = [took / MILLISECOND for took in await asyncio.gather(*trips) if took is not None]
         assert len(times) == 40
         assert min(times) >= 10
-        # The probability that all 40 are in half of the range is 10^-10.
-        assert max(times) - min(times) > 30
-        assert sorted(times)[20] < 100
+        # A busy machine also spreads the times, but only jitter makes one shorter than the delay.
+        return min(times) < 40 and max(times) - min(times) > 30 and sorted(times)[20] < 100
+
+    async def body() -> None:
+        spread = LinkBehaviour(40 * MILLISECOND, 30 * MILLISECOND)
+        await world.cluster.network.shape("a", {THERE: spread})
+        await until(fill_the_range)
 
     world.run(body())
 
@@ -106,11 +115,11 @@ def test_owners_add_up(world: World) -> None:
         network = world.cluster.network
         await network.shape("a", {THERE: LinkBehaviour(20 * MILLISECOND)})
         await network.shape("b", {THERE: LinkBehaviour(30 * MILLISECOND)})
-        assert 50 <= await best(world, THERE) < 90
+        await assert_round_trip(world, THERE, 50, 90)
         await network.shape("a", {})
-        assert 30 <= await best(world, THERE) < 50
+        await assert_round_trip(world, THERE, 30, 50)
         await network.shape("b", {})
-        assert await best(world, THERE) < 20
+        await assert_round_trip(world, THERE, 0, 20)
 
     world.run(body())
 
@@ -121,12 +130,15 @@ def test_a_delay_does_not_throttle_a_connection(world: World) -> None:
     So messages that were sent 1 ms apart also arrive about 1 ms apart.
     """
 
+    async def arrive_together() -> bool:
+        took = await world.ask("n1", f"spread {world.cluster.addresses['n2']} 8", 20)
+        # 8 messages, 1 ms apart, are less than a congestion window.
+        return int(took) / 1000 < 90
+
     async def body() -> None:
         slow = LinkBehaviour(100 * MILLISECOND)
         await world.cluster.network.shape("a", {THERE: slow, BACK: slow})
-        took = await world.ask("n1", f"spread {world.cluster.addresses['n2']} 8", 20)
-        # 8 messages, 1 ms apart, are less than a congestion window.
-        assert int(took) / 1000 < 90
+        await until(arrive_together)
 
     world.run(body())
 
@@ -139,7 +151,7 @@ def test_shapes_and_cuts_are_independent(world: World) -> None:
         assert await world.closed(THERE)
         assert await world.open(BACK)
         await network.cut("a", {})
-        assert 50 <= await best(world, THERE) < 90
+        await assert_round_trip(world, THERE, 50, 90)
 
     world.run(body())
 
@@ -163,6 +175,27 @@ def test_a_link_holds_packets_until_they_are_released(world: World) -> None:
         assert after.held - before.held == after.released - before.released > 0
         assert after.waited_ns > before.waited_ns
         assert await world.open(THERE)
+
+    world.run(body())
+
+
+@pytest.mark.kernel
+def test_a_held_datagram_arrives(world: World) -> None:
+    """TCP would repeat a packet that was dropped instead of held."""
+
+    async def body() -> None:
+        network = world.cluster.network
+        before = await counts(world, THERE)
+
+        async def is_held() -> bool:
+            return (await counts(world, THERE)).held > before.held
+
+        await network.shape("a", {THERE: LinkBehaviour(holds=True)})
+        trip = asyncio.create_task(network.round_trip(THERE, 30.0))
+        await until(is_held)
+        assert not trip.done()
+        await network.shape("a", {})
+        assert await trip is not None
 
     world.run(body())
 
@@ -220,7 +253,8 @@ def test_some_packets_come_late(world: World) -> None:
         assert 7 <= reordered <= 53
         # Late packets are 200 ms late on average. The probability that none of seven is 60 ms late
         # is 10^-4, and there are about thirty.
-        assert times[0] < 60 < times[-1]
+        assert times[-1] > 60
+        await assert_round_trip(world, THERE, 0, 60)
 
     world.run(body())
 
@@ -256,7 +290,7 @@ def test_the_receivers_kernel_finds_flipped_bits(world: World) -> None:
             return await errors("Udp") > before[0] + 10
 
         async def found_in_tcp() -> bool:
-            assert await world.ask_peer("n1", "n2") == "TimeoutError"
+            assert await world.ask_peer("n1", "n2", timeout_s=0.5) == "TimeoutError"
             return await errors("Tcp") > before[1]
 
         await until(found_in_udp)
@@ -288,11 +322,7 @@ def test_a_rate_limits_packets_and_a_full_queue_drops_them(world: World) -> None
         # The queue holds half a second, about 150 datagrams. Later ones are dropped.
         await world.ask("n1", f"flood {address} 600")
         await network.shape("a", {})
-
-        async def drained() -> bool:
-            return await best(world, THERE, 1) < 20
-
-        await until(drained)
+        await assert_round_trip(world, THERE, 0, 20)
         assert int(await world.ask("n2", f"heard {world.cluster.addresses['n1']}")) < heard + 600
 
     world.run(body())

@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import socket
+import stat
 import subprocess
 import time
 from contextlib import contextmanager
@@ -75,12 +76,16 @@ def own_stack(file):
 
 
 def state_of(folder):
-    """Everything about a folder that a write would change."""
-    return {
-        path: (path.is_file() and it.st_size < 9999 and path.read_bytes(), it[:7], it.st_ctime_ns)
-        for path in (folder, *folder.rglob("*"))
-        if (it := path.lstat())
-    }
+    """Everything about a folder that a write would change.
+
+    Links are not followed, because /etc/mtab of an image leads to the mounts of this host.
+    """
+    state = {}
+    for path in (folder, *folder.rglob("*")):
+        status = path.lstat()
+        content = stat.S_ISREG(status.st_mode) and status.st_size < 9999 and path.read_bytes()
+        state[path] = content, status[:7], status.st_ctime_ns
+    return state
 
 
 def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
@@ -198,21 +203,22 @@ def test_clients_stay_with_their_node_if_running_containers_swap_addresses(image
         asyncio.run(story())
 
 
-SUBNETS = ("172.31.9.0/24", "fd00:db8:9::/64")
+SUBNETS = ("10.231.9.0/24", "fd00:db8:9::/64")
+"""Outside of the pools from which Docker and the harness give subnets to other tests."""
 
 
 @pytest.fixture(scope="module")
 def stack(image, tmp_path_factory):
     """The user's own running stack: dual-stack, with fixed addresses, limits and no logs."""
     folder = tmp_path_factory.mktemp("stack")
-    (folder / "peers.conf").write_text("peer 172.31.9.3:8000 [fd00:db8:9::3]:8000\n")
+    (folder / "peers.conf").write_text("peer 10.231.9.3:8000 [fd00:db8:9::3]:8000\n")
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
 
     def member(name, number):
-        addresses = {"ipv4_address": f"172.31.9.{number}", "ipv6_address": f"fd00:db8:9::{number}"}
+        addresses = {"ipv4_address": f"10.231.9.{number}", "ipv6_address": f"fd00:db8:9::{number}"}
         return node(
-            *(image, name, "b=172.31.9.3"),
+            *(image, name, "b=10.231.9.3"),
             networks={"default": addresses},
             volumes=["./peers.conf:/peers.conf:ro"],
             logging={"driver": "none"},
@@ -236,7 +242,7 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     async def story():
         async with harness.cluster(compose=file, client=Store) as cluster:
             client, b = cluster.client("a"), cluster.address("b")
-            assert b.endswith(".3") and not b.startswith("172.31.9.")
+            assert b.endswith(".3") and not b.startswith("10.231.9.")
             await client.write("mine", 1)
             assert await client.call(lambda _: get(f"localhost:{port}", "mine")) == 1
             a = cast(Any, cluster._cluster).processes.containers["a"]
@@ -245,7 +251,7 @@ def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
             )
 
     asyncio.run(story())
-    assert get("172.31.9.3:8000", "mine") is None, "the user's stack got no write"
+    assert get("10.231.9.3:8000", "mine") is None, "the user's stack got no write"
 
 
 def send(sender, receiver, address, count=1):
@@ -336,12 +342,12 @@ def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(st
 
             def start_slowly(container):
                 start(container)
-                arrived.extend(send(b, a, it) for it in ("172.31.9.2", "fd00:db8:9::2"))
+                arrived.extend(send(b, a, it) for it in ("10.231.9.2", "fd00:db8:9::2"))
 
             nodes.processes.engine.start = start_slowly
             await cluster.start(b)
             assert arrived == [0, 0]
-            assert (send(b, a, "172.31.9.2"), send(a, b, "172.31.9.3")) == (1, 0)
+            assert (send(b, a, "10.231.9.2"), send(a, b, "10.231.9.3")) == (1, 0)
 
     asyncio.run(story())
 

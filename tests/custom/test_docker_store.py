@@ -12,7 +12,8 @@ import pytest
 
 from harness.runtime.docker import compose
 from harness.runtime.docker.engine import Engine
-from tests.cli.commands import ROOT, harness_process
+from tests import audit
+from tests.cli.commands import ROOT, harness_process, start
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
 
@@ -41,18 +42,20 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
     The store acknowledges writes before they are replicated. So the writes to a leader that is cut
     off are lost.
     """
-    done = harness_process(
+    run = start(
         *("run", "--compose", str(STORE / "docker-compose.yml"), "--client"),
         *(str(STORE / "client.py"), "--nemesis", "partition:leader", "--time-limit", "12"),
         "--keep-going",  # A stale read could otherwise end the run before the partition.
         cwd=tmp_path,
     )
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert "store · register · partition:leader · docker · 3 nodes" in done.stdout
-    assert re.search(r"partition [abc] \| ", done.stdout)
-    assert not [
-        it for it in engine.containers("com.docker.compose.project") if "harness" in it.name
-    ]
+    try:
+        output, _ = run.communicate(timeout=150)
+    finally:
+        run.kill()
+    assert run.returncode == 1, output
+    assert "store · register · partition:leader · docker · 3 nodes" in output
+    assert re.search(r"partition [abc] \| ", output)
+    assert not audit.on_engine(run.pid)
     (folder,) = (tmp_path / "runs").glob("*/2*")
     assert "serves" in (folder / "nodes" / "a" / "log.txt").read_text()
 

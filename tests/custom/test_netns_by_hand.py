@@ -13,7 +13,7 @@ from tests import services
 from tests.cli.commands import harness as command
 from tests.cli.commands import need
 from tests.cli.test_library import run_pytest
-from tests.unit.test_docs import blocks
+from tests.doc_pages import blocks
 
 pytestmark = pytest.mark.netns
 

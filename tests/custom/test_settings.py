@@ -92,6 +92,8 @@ def test_an_exception_is_only_recorded(error):
         assert type(error).__name__ in found.error and not found.values
 
 
+# On a busy machine, the limit can pass before the coroutine starts.
+@pytest.mark.filterwarnings("ignore:coroutine .*waits. was never awaited")
 def test_a_method_that_hangs_is_left_behind(never):
     async def waits(_self):
         await asyncio.Event().wait()

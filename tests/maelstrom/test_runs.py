@@ -13,7 +13,7 @@ from harness.target.adapters import maelstrom
 from tests.audit import TOKEN, processes
 from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
-from tests.unit.test_docs import blocks
+from tests.doc_pages import blocks
 
 pytestmark = pytest.mark.slow
 

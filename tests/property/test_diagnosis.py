@@ -3,28 +3,14 @@
 from __future__ import annotations
 
 import random
-from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from harness.core.units import MILLISECOND
-from tests.datadriven.chaos import Chaos
-from tests.datadriven.world import Breach
-from tests.property.test_raft import drawn
-from tests.unit.check.raft.diagnoses import diagnosed, lines_of
+from tests.unit.check.raft.diagnoses import diagnosed, traces
 
 ERROR_NS = 20 * MILLISECOND
-
-
-def traces(
-    seed: int, *bugs: str, members: bool = False, events: int = 1_500
-) -> list[dict[str, Any]]:
-    chaos = Chaos(3 + seed % 3, bugs, seed, members=members)
-    with suppress(Breach):
-        chaos.play(drawn(seed, events))
-    return lines_of(chaos.world)
 
 
 def check_correct_nodes(seed: int, folder: Path) -> None:

@@ -14,9 +14,9 @@ from harness.core.errors import FormatError
 from harness.histories.formats import read_text
 from harness.histories.source import Text
 from harness.histories.syntax import edn
+from tests.property.damage import damage
+from tests.property.dialects import DIALECTS, Dialect, write_events
 from tests.property.samples import register_events
-from tests.property.test_dialects import DIALECTS, Dialect, write_events
-from tests.property.test_formats_damage import damage
 from tests.unit.histories.kinds import KINDS, ops
 
 pytestmark = pytest.mark.slow

@@ -9,59 +9,26 @@ import time
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from harness.checker.checks.registry import CHECKERS
-from harness.checker.raft.invariants.checks import INVARIANTS
 from harness.core.operations import History
 from harness.core.protocols import Evidence, Limits
-from harness.core.verdict import CheckResult, Verdict
+from harness.core.verdict import Verdict
 from harness.target.files import Directory
-from harness.target.node import Node
 from harness.target.raft.membership import Configuration, Member
 from harness.target.raft.messages import COMMAND, Entry, HardState
 from harness.target.raft.ready import Save
 from harness.target.storage import Storage
 from harness.target.trace import Trace
-from tests.datadriven.chaos import Chaos
+from tests.datadriven.chaos import DECISIONS, Chaos, drawn
 from tests.datadriven.test_transcripts import SCRIPTS, rewritten
-from tests.datadriven.world import Invariants, World
-from tests.property.test_raft import DECISIONS, drawn
+from tests.property.recording import Recording
 
 pytestmark = pytest.mark.slow
-
-NAMES = tuple(check.name for check in INVARIANTS)
-
-
-class NoChecks(Invariants):
-    """Replaces :class:`Invariants` and checks nothing, so that only the traces are judged."""
-
-    def look(self, name: str, node: Node) -> None:
-        pass
-
-
-class Recording:
-    """Creates a :class:`World` without checks during the run, and judges its traces afterwards."""
-
-    def __init__(self) -> None:
-        self.worlds: list[World] = []
-
-    def __call__(self, timeouts: dict[str, tuple[int, int]], **rest: Any) -> World:
-        self.worlds.append(World(timeouts, **rest))
-        self.worlds[-1].invariants = NoChecks()
-        return self.worlds[-1]
-
-    def judged(self, folder: Path) -> dict[str, CheckResult]:
-        (world,) = self.worlds
-        paths = {name: folder / f"{name}.jsonl" for name in world.traces}
-        for name, path in paths.items():
-            path.write_text(world.traces[name].getvalue())
-        evidence = Evidence(History(()), tuple(paths), traces=paths)
-        return {name: CHECKERS[name].check(evidence, Limits()) for name in NAMES}
 
 
 def chaos(

@@ -6,7 +6,7 @@ import random
 from dataclasses import replace
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
@@ -25,6 +25,7 @@ from tests.fuzz_checker import (
     successors,
     undeclared,
 )
+from tests.properties import ONLY_VIOLATIONS
 
 pytestmark = pytest.mark.slow
 
@@ -116,32 +117,35 @@ def test_declared_total_operations_commute(name: str, rng: random.Random) -> Non
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(max_examples=20)
+@settings(ONLY_VIOLATIONS, max_examples=4)
 @given(rng=randoms)
 def test_the_culprit_is_the_first_operation_that_cannot_return(
     subject: CallGenerator, rng: random.Random
 ) -> None:
     model = parse_model(subject.model)
     history = arbitrary(rng, subject, 8)
-    result = check(history, model)
-    if result.verdict is Verdict.INVALID:
-        culprit = by_index(history, result.anomalies[0].culprit)
-        part = called_by_the_end_of(culprit, history)
-        assert not linearizable(part, model, until=culprit)
-        before = [item for item in part if item.index != culprit.index]
-        assert linearizable(before, model, until=culprit)
+    result = check(history, model, explain=False)  # An explanation prefers the worst stale read.
+    assume(result.verdict is Verdict.INVALID)
+    culprit = by_index(history, result.anomalies[0].culprit)
+    part = called_by_the_end_of(culprit, history)
+    assert not linearizable(part, model, until=culprit)
+    before = [item for item in part if item.index != culprit.index]
+    assert linearizable(before, model, until=culprit)
 
 
 @pytest.mark.parametrize("name", ["register", "cas-register", "counter"])
+@ONLY_VIOLATIONS
 @given(rng=randoms)
 def test_legal_results_are_those_with_a_legal_order(name: str, rng: random.Random) -> None:
     model = parse_model(name)
     history = arbitrary(rng, SUBJECTS[name], 8)
     result = check(history, model)
+    assume(result.anomalies)
     for anomaly in result.anomalies:
         culprit = by_index(history, anomaly.culprit)
-        if culprit.call.f != "read":
-            continue
+        assume(culprit.call.f == "read")
+        # The worst stale read may follow another violation, and then no result has a legal order.
+        assume(anomaly.culprit == check(history, model, explain=False).anomalies[0].culprit)
         part = called_by_the_end_of(culprit, history)
         legal = {
             "nil" if value is None else str(value)

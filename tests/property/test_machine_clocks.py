@@ -33,9 +33,8 @@ from harness.reports import build, html
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.store import load_evidence, load_run
-from tests.datadriven.chaos import Chaos
-from tests.property.test_invariants import Recording
-from tests.property.test_raft import drawn
+from tests.datadriven.chaos import Chaos, drawn
+from tests.property.recording import Recording
 from tests.unit.check.make import write_traces
 from tests.unit.check.raft.lines import (
     BOOTS,

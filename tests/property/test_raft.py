@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import random
 import subprocess
 import sys
 from pathlib import Path
@@ -15,13 +14,12 @@ from hypothesis import strategies as st
 from harness.target.events import Configured
 from harness.target.limits import Limits
 from harness.target.raft.ready import Save
-from tests.datadriven.chaos import Chaos
+from tests.datadriven.chaos import DECISIONS, Chaos, drawn
 from tests.datadriven.world import Breach
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-DECISIONS = st.lists(st.integers(0, 1 << 24), min_size=100, max_size=600)
 
 
 @settings(max_examples=25)
@@ -30,11 +28,6 @@ def test_random_events_without_a_bug(nodes: int, members: bool, decisions: list[
     chaos = Chaos(nodes, members=members)
     chaos.play(decisions)
     chaos.finish()
-
-
-def drawn(seed: int, length: int = 3_000) -> list[int]:
-    rng = random.Random(seed)
-    return [rng.randrange(1 << 24) for _ in range(length)]
 
 
 def first_breach(bug: str, seeds: range, *, members: bool = False) -> str:
@@ -122,7 +115,7 @@ def test_events_do_not_depend_on_the_hash_seed() -> None:
     program = (
         "import hashlib\n"
         "from tests.datadriven.chaos import Chaos\n"
-        "from tests.property.test_raft import drawn\n"
+        "from tests.datadriven.chaos import drawn\n"
         "chaos = Chaos(5, (), 7)\n"
         "chaos.play(drawn(7))\n"
         "chaos.finish()\n"

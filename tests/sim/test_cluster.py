@@ -75,7 +75,7 @@ def test_a_killed_server_resets_its_clients(tmp_path: Path) -> None:
         # n2 is down, so the dial takes half a second, and n1 has not answered yet when it is
         # killed.
         await cluster.processes.kill("n2")
-        request = asyncio.create_task(ask(cluster, "dial n2"))
+        request = asyncio.create_task(ask(cluster, "dial n2 0.5"))
         await asyncio.sleep(0.1)
         assert not request.done()
         await cluster.processes.kill("n1")
@@ -108,7 +108,7 @@ def test_a_client_may_give_up(tmp_path: Path) -> None:
         await cluster.processes.kill("n2")
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.1):
-                await ask(cluster, "dial n2", 5.0)
+                await ask(cluster, "dial n2 0.5", 5.0)
         await asyncio.sleep(10)
         assert await ask(cluster, "echo still here") == "still here"
 

@@ -67,6 +67,11 @@ def test_a_fast_system_keeps_the_planned_times(tmp_path):
     assert not notes
 
 
+def test_a_slow_system_gets_each_named_variant(tmp_path):
+    record, _ = run(tmp_path, nemesis="kill:leader,kill:all", election_timeout=SLOW, time_limit=8)
+    assert [len(fault.hit) > 1 for fault in record.faults] == [False, True]
+
+
 def test_a_slow_system_gets_the_first_fault_of_each_nemesis(tmp_path):
     record, notes = run(tmp_path, nemesis="partition,kill", election_timeout=SLOW, time_limit=10)
     assert [it.id for it in record.faults] == ["P1", "K1"]

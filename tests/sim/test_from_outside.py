@@ -9,7 +9,6 @@ from harness import reports
 from harness.core.faults import Proof
 from harness.core.units import SECOND
 from harness.engine.failovers import periods
-from harness.nemesis.ranked import MILD
 from harness.nemesis.rounds import crash
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy
@@ -166,7 +165,8 @@ def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
     plan = prepared(nemesis="all", time_limit=200).plan
     assert {it.fault.kind for it in plan.schedule} == {*plan.spec.nemeses}
     shared = {it.fault.kind for period in periods(plan.schedule) if period[1:] for it in period}
-    assert MILD < shared <= MILD | {"partition", "kill", "power", "pause", "clock"}
+    mild = {"slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"}
+    assert mild < shared <= mild | {"partition", "kill", "power", "pause", "clock"}
 
 
 @pytest.mark.parametrize("nemesis", ["all", "all,disk:slow", "all,disk", "all,disk:flip"])

@@ -6,7 +6,6 @@ import json
 import shlex
 from collections import Counter
 from dataclasses import replace
-from itertools import islice
 
 import pytest
 
@@ -37,11 +36,14 @@ def summary(spec, outcome=RunOutcome.PASSED, states=None):
 def search(result, runs=200, *, late=False):
     """The runs of a search whose results come at once, or only when the search waits for them."""
     guided, made = GuidedSearch(SPEC, runs, System(SPEC)), list[RunSpec]()
-    for spec in guided:
-        if spec is not None:
+    ended = 0
+    while len(made) < runs:
+        if spec := guided.next():
             made.append(spec)
         if spec is None or not late:
-            guided.done.append(result(made[len(guided.done)]))
+            guided.learn(result(made[ended]))
+            ended += 1
+    assert guided.next() is None
     return made
 
 
@@ -74,7 +76,7 @@ def test_most_runs_have_tiny_limits_unless_the_user_chose_the_limits():
     tiny = ["limits=tiny" in it.options for it in search(summary, 60)]
     assert 30 < sum(tiny) < 60
     usual = GuidedSearch(replace(SPEC, options=("limits=usual",)), 8, System(SPEC))
-    assert all(it and "limits=tiny" not in it.options for it in islice(usual, 2))
+    assert all(it and "limits=tiny" not in it.options for it in (usual.next(), usual.next()))
 
 
 def test_runs_that_failed_are_not_varied():

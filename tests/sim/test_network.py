@@ -470,7 +470,6 @@ def test_corruption_closes_a_connection_unless_it_is_accepted(taken: bool) -> No
         assert [it for _, it in net.endpoints["n1"].disconnects] == ([] if taken else ["n2"])
         counts = net.loop.run_until_complete(net.network.shaped())
         assert {link for link, count in counts.items() if count.corrupted} == {("n1", "n2")}
-        assert net.network.accepted_corrupt == int(taken)
 
 
 @pytest.mark.parametrize("delay_ms", [3, 100])

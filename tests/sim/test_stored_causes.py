@@ -21,8 +21,7 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.runs.judge.cause import with_cause
 from harness.runs.search.coverage import coverage
 from harness.store import load_evidence, load_run
-from tests.property.test_diagnosis import traces
-from tests.unit.check.raft.diagnoses import run_of
+from tests.unit.check.raft.diagnoses import run_of, traces
 from tests.unit.check.raft.lines import GOOD, judged
 
 

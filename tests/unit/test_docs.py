@@ -22,15 +22,7 @@ from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.hypothesis import SIMULATION
 from tests import option_reference
-
-ROOT = Path(__file__).parents[2]
-PAGES = {path.name: path for path in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"))}
-BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-
-
-def blocks(name: str) -> list[str]:
-    """Returns the code blocks of a page."""
-    return [code for _, code in BLOCK.findall(PAGES[name].read_text())]
+from tests.doc_pages import BLOCK, PAGES, ROOT, blocks
 
 
 def test_the_reference_of_options_is_up_to_date() -> None:

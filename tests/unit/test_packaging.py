@@ -7,8 +7,8 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from harness.core.sources import LINKED, sources
 
+from harness.core.sources import LINKED, sources
 from harness.runs.versions import code
 
 ROOT = Path(__file__).parents[2]

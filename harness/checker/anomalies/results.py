@@ -168,6 +168,16 @@ def listed(names: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
 
 
+def capitalized(words: str) -> str:
+    """Unlike ``str.capitalize``, changes only the first letter."""
+    return words[:1].upper() + words[1:]
+
+
+def caller(operation: Operation) -> str:
+    """``process 3 at n2``."""
+    return f"{operation.who} at {operation.node}" if operation.node else operation.who
+
+
 def in_key(key: Value) -> str:
     """The words `` in k7`` for a sentence. Empty if the history has only one object."""
     return "" if key is None else f" in {show(key)}"

@@ -14,6 +14,7 @@ from harness.checker.anomalies.losses import Loss, last_reads, loss_words, succe
 from harness.checker.anomalies.results import (
     Uncheckable,
     anomaly,
+    capitalized,
     counted,
     in_key,
     listed,
@@ -217,7 +218,7 @@ def _duplicates(known: Flow) -> Iterator[Anomaly]:
             entered = [known.entered[value]] if value in known.entered else []
             yield anomaly(
                 findings.DUPLICATE_ELEMENT,
-                f"{who[:1].upper()}{who[1:]} each dequeued {show(value)}{in_key(known.key)}, but "
+                f"{capitalized(who)} each dequeued {show(value)}{in_key(known.key)}, but "
                 f"it was {'enqueued only once' if entered else 'never enqueued'}.",
                 [*entered, *others, last],
             )

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
-from harness.checker.anomalies.results import in_key
+from harness.checker.anomalies.results import capitalized, in_key
 from harness.checker.explain.excerpt import in_order_of_call
 from harness.checker.explain.minimize import smallest
 from harness.checker.explain.phrases import did, had_happened, step
@@ -135,7 +135,7 @@ def counterexample(
     last = max(part, key=lambda it: (it.end is not None, it.end or 0, it.index))
     return Anomaly(
         kind=kind,
-        sentence=f"{kind[0].upper()}{kind[1:]}{in_key(cast('Value', key))}: {words}.",
+        sentence=f"{capitalized(kind)}{in_key(cast('Value', key))}: {words}.",
         operations=tuple(operation.index for operation in part),
         culprit=last.index,
         steps=tuple(step(operation, cast("Value", key), timed=False) for operation in part),
@@ -147,7 +147,7 @@ def counterexample(
 def only_named(kind: str, key: Hashable) -> Anomaly:
     """A violation without a counterexample."""
     where = in_key(cast("Value", key))
-    return Anomaly(kind, f"{kind[0].upper()}{kind[1:]}{where}.", key=cast("Value", key))
+    return Anomaly(kind, f"{capitalized(kind)}{where}.", key=cast("Value", key))
 
 
 def _smallest_part(

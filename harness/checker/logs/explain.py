@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.checker.anomalies.results import anomaly, counted, of_key
+from harness.checker.anomalies.results import anomaly, caller, capitalized, counted, of_key
 from harness.checker.logs.facts import Flaw, Log
 from harness.core import findings, logs
 from harness.core.operations import Operation, Outcome
@@ -70,26 +70,20 @@ def _sentence(flaw: Flaw) -> str:
         offset=flaw.offset,
         other=show(flaw.other),
         of=of_key(flaw.key),
-        who=_who(culprit),
+        who=caller(culprit),
         known=stored if sent else "delivered",
         lacked=f"waited for it in vain for {waited}" if waited else "did not find it there",
         waited=waited,
     )
-    return _capital(f"{words}.")
-
-
-def _who(it: Operation) -> str:
-    return f"{it.who} at {it.node}" if it.node else it.who
-
-
-def _capital(words: str) -> str:
-    return words[0].upper() + words[1:]
+    return capitalized(f"{words}.")
 
 
 def _step(it: Operation) -> str:
     steps = logs.steps(it.call, it.result)
     did = ", ".join(map(_did, steps[:MOST_STEPS])) + (", …" if steps[MOST_STEPS:] else "")
-    return _capital(f"{_who(it)} {did}.{'' if logs.aborts(it.call) else _OUTCOMES[it.outcome]}")
+    return capitalized(
+        f"{caller(it)} {did}.{'' if logs.aborts(it.call) else _OUTCOMES[it.outcome]}"
+    )
 
 
 def _did(step: logs.Step) -> str:

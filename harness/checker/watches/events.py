@@ -13,9 +13,9 @@ from itertools import count, pairwise
 from operator import attrgetter
 from typing import Any, cast
 
-from harness.checker.anomalies.results import Uncheckable
+from harness.checker.anomalies.results import Uncheckable, caller
 from harness.checker.watches import deletes, findings
-from harness.checker.watches.findings import NEAR, caller, change, pictured
+from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
 from harness.core.columns import FOREVER

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.checker.anomalies.results import anomaly
+from harness.checker.anomalies.results import anomaly, capitalized
 from harness.core.findings import Finding, Severity, register
 from harness.core.operations import Operation
 from harness.core.sequences import Row, SequenceView
@@ -61,12 +61,7 @@ def pictured(
 ) -> Anomaly:
     """An anomaly with its picture. The last operation of the ``proof`` is the wrong one."""
     view = SequenceView(f"{unit} of {show(proof[-1].call.key)}", tuple(rows))
-    return replace(anomaly(kind.id, sentence[0].upper() + sentence[1:], proof), sequence=view)
-
-
-def caller(operation: Operation) -> str:
-    """``process 3 at n2``."""
-    return f"{operation.who} at {operation.node}" if operation.node else operation.who
+    return replace(anomaly(kind.id, capitalized(sentence), proof), sequence=view)
 
 
 def change(value: Value) -> str:

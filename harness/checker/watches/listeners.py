@@ -10,9 +10,9 @@ from collections import deque
 from collections.abc import Container, Iterator, Sequence
 from itertools import accumulate
 
-from harness.checker.anomalies.results import Uncheckable
+from harness.checker.anomalies.results import Uncheckable, caller
 from harness.checker.watches import findings
-from harness.checker.watches.findings import NEAR, caller, change, pictured
+from harness.checker.watches.findings import NEAR, change, pictured
 from harness.checker.watches.key_history import KeyHistory, during, end_of
 from harness.checker.watches.silence import Patience, is_notable
 from harness.core.columns import FOREVER

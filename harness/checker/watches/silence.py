@@ -9,7 +9,7 @@ from itertools import chain
 from operator import attrgetter
 
 from harness.analysis.replicas import SETTLED_NS
-from harness.checker.watches.findings import caller
+from harness.checker.anomalies.results import caller
 from harness.checker.watches.key_history import end_of
 from harness.core.columns import FOREVER
 from harness.core.faults import Effect, FaultRecord

@@ -9,11 +9,12 @@ import sys
 import traceback
 import warnings
 from collections.abc import Callable, Generator, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from multiprocessing.connection import Connection, Pipe, wait
 from pathlib import Path
 from typing import Any, NoReturn, TypeAlias
 
+from harness.core.children import Lifeline
 from harness.core.errors import EnvironmentFailure
 from harness.runs.signals import delayed
 
@@ -48,6 +49,7 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
         WorkerError: a work raised an exception.
     """
     workers: dict[Connection, int] = {}
+    lifelines = ExitStack()
     try:
         for work in works:
             # Ctrl-C must not come between the start of a worker and its entry in `workers`.
@@ -59,6 +61,7 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
                 writer.close()
                 with suppress(OSError):  # The worker does the same, and may have been quicker.
                     os.setpgid(pid, pid)
+                lifelines.callback(Lifeline(pid).release)
         busy = [*workers]
         while count:
             if not busy:
@@ -76,11 +79,12 @@ def in_workers(works: Sequence[Work], count: int, check: Callable[[], None]) -> 
                 count -= 1
                 yield content
     finally:
-        _end(workers)
+        with lifelines:
+            _end(workers)
 
 
 def _work(work: Work, writer: Connection, others: Sequence[Connection]) -> NoReturn:
-    """The life of a worker. If the parent is killed, the worker ends at its next result."""
+    """The life of a worker."""
     try:
         os.setpgid(0, 0)
         for reader in others:

@@ -160,7 +160,7 @@ def _untested(record: RunRecord, faults: Sequence[FaultRecord]) -> set[str]:
 
     The plan of a simulated run does not show whether the user has named a nemesis.
     """
-    if record.plan is None or record.plan.runtime == "sim":
+    if record.plan is None or record.plan.simulated:
         return set()
     begun = {it.kind for it in faults if it.began_ns is not None}
     return {it.kind for it in faults} - begun - {*record.plan.spec.optional}

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.checker.checks.registry import CHECKERS
+from harness.core.traits import CheckerTraits
 from harness.core.verdict import CRASHES, CheckResult
 from harness.engine.outages import OUTAGES
 from harness.engine.recovery import LIVENESS
@@ -20,7 +21,7 @@ _OF_ENGINE = {
 
 def described(results: Iterable[CheckResult]) -> tuple[CheckResult, ...]:
     """Completes the results of the engine, and those that older versions stored."""
-    known = {name: getattr(it, "description", "") for name, it in CHECKERS.items()} | _OF_ENGINE
+    known = {name: CheckerTraits.of(it).description for name, it in CHECKERS.items()} | _OF_ENGINE
     return tuple(
         replace(it, description=it.description or known.get(it.checker, "")) for it in results
     )

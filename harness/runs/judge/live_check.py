@@ -1,8 +1,7 @@
 """The live check: searches for a violation while the run continues.
 
 It runs in its own process, so that it never delays the engine's event loop. The process reads
-history.jsonl while the engine writes it. The process ends when its standard input closes, which
-happens even if the harness is killed.
+history.jsonl while the engine writes it. The process ends when its standard input closes.
 
 A simulated run has its live check in the process of the harness. It cannot delay the run there,
 because virtual time does not pass during a search.
@@ -19,16 +18,18 @@ import signal
 import sys
 import time
 from collections.abc import Collection
-from contextlib import redirect_stdout, suppress
+from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from io import BytesIO
 from math import inf
 from pathlib import Path
+from subprocess import PIPE
 
 from harness.checker.live import LiveCheck, LiveVerdict
 from harness.checker.live_transactions import GROWTH, LiveTransactions
 from harness.checker.model import Model
 from harness.checker.models.registry import MODELS, parse_model
+from harness.core.children import Child
 from harness.core.clock import Timekeeper
 from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
 from harness.core.isolation import ISOLATION_LEVELS
@@ -63,8 +64,6 @@ the pause is longer, so that searches take at most a quarter (1/``SHARE``) of th
 
 EVERY = 64
 """The number of operations between two searches of the live check, if the run is simulated."""
-
-END_LIMIT_S = 2.0
 
 
 def live_checker(run: PreparedRun, history: Path) -> Watch | None:
@@ -166,27 +165,19 @@ class LiveChecker:
         arguments = (str(self.history), self.model, self.level)
         command = (sys.executable, "-m", "harness.runs.judge.live_check", *arguments)
         try:
-            # In its own session it does not receive Ctrl-C.
-            process = await asyncio.create_subprocess_exec(
-                *command,
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.DEVNULL,
-                start_new_session=True,
-            )
+            child = Child(command, stdin=PIPE, stdout=PIPE)
         except OSError as error:
             journal.note(f"no live check: {error}")
-            return await _for_ever()
-        try:
-            observer = LiveResults(journal, self.keep_going)
-            assert process.stdout is not None
-            async for line in process.stdout:
-                if observer.take(parse(line, LiveVerdict, "the search")):
-                    return None
-            journal.note("the live check has ended early; the check after the run decides")
-        finally:
-            await _end(process)
-        return await _for_ever()
+        else:
+            try:
+                observer = LiveResults(journal, self.keep_going)
+                async for line in await child.reader():
+                    if observer.take(parse(line, LiveVerdict, "the search")):
+                        return
+                journal.note("the live check has ended early; the check after the run decides")
+            finally:
+                await child.stop()
+        await asyncio.Event().wait()  # A return would stop the load.
 
 
 def _follow_transactions(path: Path, search: LiveTransactions) -> None:
@@ -203,23 +194,6 @@ def _follow_transactions(path: Path, search: LiveTransactions) -> None:
         so_far = search.verdict_of(history, completed, history.until_ns())
         os.write(sys.stdout.fileno(), to_json(so_far))
         due = began + SHARE * (time.monotonic() - began) if so_far.verdict is Verdict.VALID else inf
-
-
-async def _for_ever() -> None:
-    await asyncio.Event().wait()
-
-
-async def _end(process: asyncio.subprocess.Process) -> None:
-    """Closes the input of the process, so that it ends. Kills it if it does not."""
-    assert process.stdin is not None
-    process.stdin.close()
-    with suppress(TimeoutError, asyncio.CancelledError):
-        async with asyncio.timeout(END_LIMIT_S):
-            await process.wait()
-            return
-    with suppress(ProcessLookupError):
-        process.kill()
-    await process.wait()
 
 
 @dataclass(slots=True)

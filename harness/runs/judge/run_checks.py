@@ -13,6 +13,7 @@ from harness.core.extras import is_strict
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence, Limits
 from harness.core.run import Ending, RunRecord
+from harness.core.traits import CheckerTraits
 from harness.core.user_code import returned, with_place
 from harness.core.verdict import CheckResult, Verdict, gravest, worst
 from harness.histories.reading import Recorded
@@ -110,7 +111,7 @@ def run_checks(
             observer(results[-1])
         else:
             took = {"check_ms": round((time.perf_counter() - began) * 1e3, 3)}
-            words = str(getattr(checker, "description", result.description))
+            words = str(CheckerTraits.of(checker).description or result.description)
             results.append(replace(result, figures={**took, **result.figures}, description=words))
             observer(results[-1])
     if failure is not None and worst(result.verdict for result in results) is not Verdict.INVALID:

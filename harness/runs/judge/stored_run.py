@@ -15,6 +15,7 @@ from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
+from harness.engine.overload import unless_unfinished
 from harness.engine.serves_again import in_hindsight
 from harness.runs.judge.descriptions import described
 from harness.runs.judge.run_checks import Choices, Judged, run_timed
@@ -60,6 +61,8 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
         raise UsageError(f"{path}: {lacking or error}") from error
     checkers += unplanned(names, evidence)
     results, check_ms, explain_ms = run_timed(checkers, evidence, choices)
+    if not record.noticed:
+        results = tuple(unless_unfinished(result, record.results) for result in results)
     # Checks of the live cluster, such as liveness, cannot be repeated.
     judged = {result.checker for result in results} | set(CHECKERS)
     results += tuple(in_hindsight(it, record) for it in record.results if it.checker not in judged)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from harness.analysis.replicas import SETTLED_NS, copies, difference_words, differences
-from harness.checker.anomalies.results import counted
+from harness.checker.anomalies.results import capitalized, counted
 from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline
 from harness.core.application import INVARIANTS, MODEL
@@ -181,7 +181,7 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
     if result.verdict is Verdict.INVALID:
         return Ending.of(RunOutcome.BROKEN, headline("The system", [result], history))
     if result.limit is not None:
-        return Ending.of(RunOutcome.UNDECIDED, _capital(result.reason))
+        return Ending.of(RunOutcome.UNDECIDED, capitalized(result.reason))
     ok, failed, _ = history.outcomes()
     missing = result.reason if ok else nothing_succeeded(len(history))
     legal = ok or (model_given and failed == len(history))
@@ -190,15 +190,11 @@ def ending_of_history(history: History, result: CheckResult, *, model_given: boo
         return Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((missing,)))
     doubt = nothing_compared(samples(history.operations)) if ok else "all of them were refused"
     words = f"{result.reason}, but {doubt}" if doubt else result.reason
-    passed = Ending.of(RunOutcome.PASSED, _capital(words))
+    passed = Ending.of(RunOutcome.PASSED, capitalized(words))
     is_weak = result.checker in LEVELS and result.checker != LINEARIZABLE
     if is_weak and (differing := differences(copies(history.operations), SETTLED_NS)):
         return replace(passed, remarks=(difference_words(differing),))
     return passed
-
-
-def _capital(words: str) -> str:
-    return words[:1].upper() + words[1:]
 
 
 # -- many runs ----------------------------------------------------------------------------------
@@ -270,5 +266,5 @@ def of_shrunk(record: RunRecord, *, found: bool, interrupted: bool) -> ExitCode:
     """
     if interrupted:
         return ExitCode.INTERRUPTED
-    simulated = record.plan is not None and record.plan.runtime == "sim"
+    simulated = record.plan is not None and record.plan.simulated
     return ExitCode.INTERNAL if simulated and not found else record.ending.exit_code

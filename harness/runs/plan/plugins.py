@@ -26,6 +26,7 @@ from harness.core.findings import register
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
+from harness.core.traits import CheckerTraits
 from harness.core.user_code import add_user_class, add_user_module, mistake
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
 from harness.workloads.application import workload_of
@@ -262,7 +263,7 @@ def checker(name: str) -> Checker:
         return CHECKERS[name]
     made: Checker = load("checkers", name)()
     try:
-        register(getattr(made, "findings", ()))
+        register(CheckerTraits.of(made).findings)
     except ValueError as error:
         raise UsageError(f"checker {name}: {error}") from error
     return made

@@ -10,11 +10,11 @@ from typing import cast
 
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
-from harness.core.operators import FitsTarget
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Client, Nemesis, Workload
 from harness.core.rng import derive
 from harness.core.run import RunRecord
+from harness.core.traits import NemesisTraits
 from harness.engine import PreparedRun
 from harness.engine.clients import MakeClient
 from harness.engine.failovers import as_it_happened
@@ -22,6 +22,7 @@ from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import left_out_notes, why_left_out
+from harness.runs.plan.misspellings import warn_of_misspellings
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.process_count import process_count
 from harness.runs.plan.rehearsal import Rehearsal
@@ -117,8 +118,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
     """Prepares a run of a system, with a new plan or with a stored one."""
     workload, nemeses = make_workload(spec, system.target), make_nemeses(spec.nemeses)
     for nemesis in nemeses.values():
-        if isinstance(nemesis, FitsTarget):
-            nemesis.fit(system.target)
+        NemesisTraits.of(nemesis).fit_variants(system.target)
     processes = process_count(spec, system, workload)
     plan = stored or _plan(system, spec, workload, nemeses)
     if processes > 1 and not (stored or spec.client_processes):
@@ -139,6 +139,7 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
 def _plan(
     system: System, spec: RunSpec, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> Plan:
+    _check_spelling(system, workload, nemeses)
     schedule = make_schedule(spec, nemeses, system.refusal)
     is_all = "all" in system.spec.asked_nemeses
     system.require_functions(workload)
@@ -153,7 +154,22 @@ def _plan(
         checkers=checkers,
         promise=system.promise,
         adapts=(spec.intensity != "brutal" or bool(spec.optional)) and not system.simulated,
+        simulated=system.simulated,
     )
+
+
+def _check_spelling(system: System, workload: Workload, nemeses: Mapping[str, Nemesis]) -> None:
+    target, application = system.target, system.application
+    caller = system.caller or (target.caller if isinstance(target, CustomTarget) else "")
+    operations = [method.name for method in application.methods.values()] if application else []
+    warn_of_misspellings("client", caller, (*system.spec.actions, *operations))
+    warn_of_misspellings("target", target)
+    warn_of_misspellings("workload", workload)
+    warn_of_misspellings("runtime", system.picked.runtime)
+    for nemesis in nemeses.values():
+        warn_of_misspellings("nemesis", nemesis)
+    for name in workload.checkers:
+        warn_of_misspellings("checker", plugins.checker(name))
 
 
 def with_nemeses(spec: RunSpec, system: System) -> RunSpec:

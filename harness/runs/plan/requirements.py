@@ -11,6 +11,7 @@ from harness.core.programs import BringsPrograms, HasFolders, Program, programs_
 from harness.core.protocols import AcceptsExternalContainers, ExternalContainers, Target
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop, Simulable
+from harness.core.traits import TargetTraits
 from harness.runs.plan import plugins
 from harness.runtime import programs
 from harness.runtime.unmanaged import Unmanaged
@@ -98,10 +99,10 @@ def lacking_library(target: object) -> str | None:
 
     It includes the command that installs the package. None if nothing is missing.
     """
-    library: str = getattr(target, "library", "")
+    library = TargetTraits.of(target).library
     if not library or find_spec(library):
         return None
-    package = getattr(target, "package", "") or _PACKAGES.get(library, library)
+    package = TargetTraits.of(target).package or _PACKAGES.get(library, library)
     return f"the Python package {library} is missing: pip install {package}"
 
 

@@ -11,6 +11,7 @@ from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.rng import derive
+from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
 from harness.nemesis.combined import combined
 from harness.nemesis.planner import Family, thinned
@@ -78,8 +79,8 @@ def make_schedule(
         shared = {}
     elif spec.optional:
         short = partial(plan, load_ns=DRAWN_FOR_NS)
-        favoured = getattr(workload_kind(spec), "strong_faults", ())
-        steps = ranked(rng, shared, spec, short, is_possible, favoured)
+        favoured = WorkloadTraits.of(workload_kind(spec)).strong_faults
+        steps = ranked(rng, shared, nemeses, spec, short, is_possible, favoured)
     else:
         steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses)
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]

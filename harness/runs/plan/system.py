@@ -17,12 +17,11 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
-from harness.core.application import Application, is_application
+from harness.core.application import is_application
 from harness.core.cluster import Runtime
-from harness.core.data_folders import FindsDataFolders
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
 from harness.core.operations import Call
-from harness.core.operators import FitsTarget, operator_of
+from harness.core.operators import operator_of
 from harness.core.plan import REFERENCE, VM, RunSpec
 from harness.core.process_clocks import PROCESS_CLOCKS
 from harness.core.protocols import (
@@ -42,6 +41,7 @@ from harness.core.protocols import (
 )
 from harness.core.remote import OnOtherMachines
 from harness.core.simulation import OwnsEventLoop
+from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients import MakeClient
 from harness.engine.conduct import NEEDS_DISKS
@@ -92,8 +92,7 @@ class System(Hosting):
         """
         super().__init__(spec)
         workload = plugins.workload(spec.workload)  # The client may have its new functions.
-        app: Application | None = getattr(workload, "application", None)
-        self.application = app
+        app = self.application = WorkloadTraits.of(workload).application
         is_own = spec.client == spec.workload
         self.caller = app.kind if app and is_own else plugins.client(spec.client)
         self.client = self._client()
@@ -283,7 +282,7 @@ class System(Hosting):
         def fits(name: str) -> bool:
             try:
                 # A target knows only the functions that were registered before it was made.
-                has_new = getattr(plugins.workload(name), "defines", ())
+                has_new = WorkloadTraits.of(plugins.workload(name)).defines
                 target = self._new_target() if has_new else self.target
                 workload = make_workload(replace(self.spec, workload=name), target)
                 checks_for_promise(promise, workload.checkers)
@@ -297,7 +296,7 @@ class System(Hosting):
 
     def _lacking(self, workload: Workload, target: Target) -> list[str]:
         """The functions that a workload always calls, and that the client lacks."""
-        needed = workload.functions - getattr(workload, "optional", frozenset())
+        needed = workload.functions - WorkloadTraits.of(workload).optional
         return sorted(needed - getattr(target, "functions", needed))
 
     def require_functions(self, workload: Workload) -> None:
@@ -336,19 +335,16 @@ class System(Hosting):
         family, variant = variant_of(fault)
         nemesis = plugins.nemesis(family)
         unfit = nemesis.unfit(self.target, simulated=self.simulated)
-        if not unfit and isinstance(nemesis, FitsTarget):
-            unfit = nemesis.unfit_variant(self.target, variant)
-        if unfit:
+        if unfit := unfit or NemesisTraits.of(nemesis).unfit_variant(self.target, variant):
             return f"target {self.target.name}: {unfit}"
         capability = capability_of(nemesis, variant)
         if capability == "clock" and not (self.simulated or isinstance(self.target, HasClockFile)):
             capability = PROCESS_CLOCKS
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):
-            if not isinstance(self.runtime, FindsDataFolders):
-                return "disk faults are not possible on other machines"
-            if reason := self.runtime.lacks_data(self.target.containers, self.spec.names):
+            runtime = RuntimeTraits.of(self.runtime)
+            if reason := runtime.lacks_data(self.target.containers, self.spec.names):
                 return reason
-        needed = (capability, *getattr(nemesis, "also_needs", ()))
+        needed = (capability, *NemesisTraits.of(nemesis).also_needs)
         return next(filter(None, map(self.runtime.lacks, needed)), None)
 
     def faults(self, *families: str) -> dict[str, str | None]:

@@ -8,6 +8,7 @@ from harness.core.errors import UsageError
 from harness.core.isolation import REPEATABLE_READ, SERIALIZABLE, STRICT_SERIALIZABLE
 from harness.core.plan import RunSpec
 from harness.core.protocols import Target
+from harness.core.traits import TargetTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
 from harness.runs.plan.plugins import names_an_application
@@ -61,7 +62,7 @@ def check_isolation(spec: RunSpec, target: Target, model: str | None) -> None:
         )
     if not spec.isolation or isinstance(target, SqlTarget):
         return
-    if not getattr(target, "takes_isolation", False):
+    if not TargetTraits.of(target).takes_isolation:
         raise UsageError(
             f"Target {target.name} cannot be asked for an isolation level. Remove --isolation. "
             "--promise sets the level that is checked."

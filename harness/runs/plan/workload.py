@@ -9,6 +9,7 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasFunctions, Target, Workload, WorkloadOptions
 from harness.core.rng import derive
+from harness.core.traits import TargetTraits
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan import plugins
 from harness.workloads import maelstrom
@@ -35,7 +36,7 @@ def make_workload(spec: RunSpec, target: Target | None = None) -> Workload:
     functions = target.functions if isinstance(target, HasFunctions) else kind.functions
     lacking = kind.functions - functions
     shape = spec.txn_length, spec.txn_keys, spec.txn_contention, spec.txn_reads
-    short_keys = getattr(target, "short_keys", False)
+    short_keys = TargetTraits.of(target).short_keys
     options = WorkloadOptions(spec.node_names, spec.concurrency, lacking, *shape, short_keys)
     made: Workload = kind(derive(spec.seed, f"workload/{spec.workload_name}"), options)
     try:

@@ -7,14 +7,15 @@ other faults, or changes some of its options. Each run has its own command, whic
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict, deque
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
 from harness.core.plan import RunSpec
 from harness.core.protocols import FitsSmallRuns
 from harness.core.rng import derive
+from harness.core.traits import NemesisTraits
 from harness.core.transactions import TRANSACTION_MODELS, TXN
 from harness.core.verdict import ExitCode
 from harness.reports.words import counted
@@ -67,15 +68,12 @@ class GuidedSearch:
     """Chooses each run from the results of the earlier ones.
 
     The runs depend only on the options and the seed, and not on the number of cores.
-
-    Iteration yields the options of each run, or None if the search needs another result first.
-
-    Attributes:
-        done: the results so far. The caller appends each one, in the order of the runs.
+    It must get their results in order.
     """
 
     def __init__(self, spec: RunSpec, runs: int, system: System) -> None:
-        self.done: list[RunSummary] = []
+        self._results: deque[RunSummary] = deque()
+        self._made: set[RunSpec] = set()
         self._spec, self._runs, self._system = spec, runs, system
         self._rng = derive(spec.seed, "guided")
         self._seeds = count(spec.seed)
@@ -86,7 +84,7 @@ class GuidedSearch:
         self._tried: Counter[str] = Counter()
         """For each nemesis, the number of runs that had it."""
         self._weights: dict[str, int] = {
-            it: getattr(plugins.nemesis(plugins.variant_of(it)[0]), "weight", 1)
+            it: NemesisTraits.of(plugins.nemesis(plugins.variant_of(it)[0])).weight
             for it in spec.nemeses
         }
         target, given = system.target, {it.partition("=")[0] for it in spec.options}
@@ -100,35 +98,35 @@ class GuidedSearch:
         self._alone: dict[str, list[RunSpec]] = {it: [] for it in spec.nemeses}
         """For each nemesis, the runs that had no other."""
 
-    def __len__(self) -> int:
-        return self._runs
+    def next(self) -> RunSpec | None:
+        """The next run. None if there is none, or if it depends on a run that has not ended."""
+        if (number := len(self._made)) == self._runs:
+            return None
+        # The latest runs are ignored even if they have ended, because that depends on chance.
+        while self._learned < number - min(MOST_AT_ONCE, 2 + number // 16):
+            if not self._results:
+                return None
+            self._learn()
+        if len(self._spec.nemeses) > MOST_NEMESES and number % ALONE_EVERY == ALONE_EVERY - 1:
+            spec = self._with_one_nemesis()
+        elif number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE:
+            spec = self._new()
+        else:
+            spec = self._varied(self._promising())
+        spec = with_enough_nodes(spec, self._spec.nodes)
+        if spec in self._made:
+            spec = replace(spec, seed=next(self._seeds))
+        self._made.add(spec)
+        self._tried.update(spec.nemeses)
+        return spec
 
-    def __iter__(self) -> Iterator[RunSpec | None]:
-        made: set[RunSpec] = set()
-        many = len(self._spec.nemeses) > MOST_NEMESES
-        for number in range(self._runs):
-            # The latest runs are ignored even if they have ended, because that depends on chance.
-            while self._learned < number - min(MOST_AT_ONCE, 2 + number // 16):
-                if self._learned < len(self.done):
-                    self._learn()
-                else:
-                    yield None
-            if many and number % ALONE_EVERY == ALONE_EVERY - 1:
-                spec = self._with_one_nemesis()
-            elif number < FIRST_RUNS or not self._kept or self._rng.random() < NEW_SHARE:
-                spec = self._new()
-            else:
-                spec = self._varied(self._promising())
-            spec = with_enough_nodes(spec, self._spec.nodes)
-            if spec in made:
-                spec = replace(spec, seed=next(self._seeds))
-            made.add(spec)
-            self._tried.update(spec.nemeses)
-            yield spec
+    def learn(self, run: RunSummary) -> None:
+        """Receives the next result."""
+        self._results.append(run)
 
     def progress(self) -> str:
         """How many states the ended search has reached, and whether it still found new ones."""
-        while self._learned < len(self.done):
+        while self._results:
             self._learn()
         if not self._reached:
             return ""
@@ -137,14 +135,13 @@ class GuidedSearch:
 
     def _learn(self) -> None:
         """Takes in the next result."""
-        run = self.done[self._learned]
+        run = self._results.popleft()
         self._learned += 1
         if run.coverage is None:
             return
         if not self._reached.keys() >= run.coverage.states.keys():
             self._last_new = self._learned
         self._reached.update(run.coverage.states.keys())
-        self.done[self._learned - 1] = replace(run, coverage=None)  # to save memory
         # Variations of a run that failed or was inconclusive would mostly end in the same way.
         if run.exit_code is ExitCode.VALID:
             for state, times in run.coverage.states.items():

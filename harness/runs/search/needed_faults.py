@@ -40,7 +40,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
     does not occur again, or if there is not enough time.
     """
     signature, plan = first_violation(record), record.plan
-    if signature is None or plan is None or plan.runtime != "sim" or record.interrupted:
+    if signature is None or plan is None or not plan.simulated or record.interrupted:
         return record
     first = first_failure(record, signature)
     before = tuple(step for step in plan.schedule if step.at_ns < first.at_ns)

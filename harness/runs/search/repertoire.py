@@ -11,6 +11,7 @@ from typing import Any
 from harness.core.errors import HarnessError
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.plan import RunSpec
+from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import why_left_out
@@ -132,7 +133,7 @@ class Repertoire:
         else:
             largest = replace(system.spec, nodes=max(self.sizes))
             for name in plugins.found("nemeses"):
-                fits = getattr(plugins.nemesis(name), "least_nodes", 1) <= largest.nodes
+                fits = NemesisTraits.of(plugins.nemesis(name)).least_nodes <= largest.nodes
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
                     needs[why].append(name)
         for name, need in self._other_workloads():
@@ -153,7 +154,7 @@ class Repertoire:
         for name in (it for it in WEIGHTS if it not in (*self.workloads, *STRICTER)):
             kind = plugins.workload(name)
             needed = map(
-                method_names, sorted(kind.functions - {*getattr(kind, "optional", ()), "listen"})
+                method_names, sorted(kind.functions - {*WorkloadTraits.of(kind).optional, "listen"})
             )
             lacking = [it[0] for it in needed if not any(hasattr(system.caller, m) for m in it)]
             if lacking and WEIGHTS[name] == max(WEIGHTS.values()):

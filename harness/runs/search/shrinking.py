@@ -23,7 +23,7 @@ from harness.core.faults import FaultSpec
 from harness.core.operations import Call
 from harness.core.plan import Plan, Script
 from harness.core.steps import steps_of
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
 
 T = TypeVar("T")
@@ -227,7 +227,7 @@ def _one_key(search: _Search) -> None:
     plan, key = search.plan, search.failure.key
     if not plan.schedule:
         plan = replace(plan, script=search.failure.script)
-    if plan.runtime != "sim" and key is not None and {key} < {*_keys(plan)}:
+    if not plan.simulated and key is not None and {key} < {*_keys(plan)}:
         alone = _only_keys(plan, [key])
         search(alone if plan.schedule else _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone)
 
@@ -235,7 +235,7 @@ def _one_key(search: _Search) -> None:
 def _only_proof(search: _Search) -> None:
     """Tries the calls that prove the violation alone. A race without faults often needs no more."""
     plan, script, proof = search.plan, search.failure.script, search.failure.proof
-    if plan.runtime == "sim" or plan.schedule or not proof:
+    if plan.simulated or plan.schedule or not proof:
         return
     calls = (
         it for at, it in enumerate(script.calls) if at in proof or it.call.function.method == SET_UP
@@ -388,7 +388,7 @@ def _earlier_end(search: _Search) -> None:
     """
     plan, limit_ns = search.plan, _load_ns(search.plan)
     ends = [search.failure.at_ns + AFTER_NS, limit_ns // 2, limit_ns * 3 // 4]
-    for end_ns in sorted({_whole_ms(end) for end in ends}):
+    for end_ns in sorted({whole_ms(end) for end in ends}):
         if LEAST_LOAD_NS <= end_ns < limit_ns and search(
             _cut_out(plan, 0, end_ns, end_ns, partial(min, end_ns))
         ):
@@ -403,7 +403,7 @@ def _later_begin(search: _Search) -> None:
     """
     plan, limit_ns = search.plan, _load_ns(search.plan)
     for back_ns in (SECOND, 3 * SECOND, 9 * SECOND):
-        start_ns = _whole_ms(search.failure.at_ns - back_ns)
+        start_ns = whole_ms(search.failure.at_ns - back_ns)
         if plan.script is None or start_ns < LEAST_LOAD_NS:
             break
         load_ns = max(LEAST_LOAD_NS, limit_ns - start_ns)
@@ -437,7 +437,7 @@ def _with_gaps_up_to(plan: Plan, gap_ns: int) -> Plan | None:
     for time_ns in sorted(times):
         now += min(time_ns - before, gap_ns)
         before, new_times[time_ns] = time_ns, now
-    load_ns = max(LEAST_LOAD_NS, _whole_ms(now + AFTER_NS))
+    load_ns = max(LEAST_LOAD_NS, whole_ms(now + AFTER_NS))
     if load_ns >= _load_ns(plan):
         return None
     return _cut_out(plan, 0, before + 1, load_ns, new_times.__getitem__)
@@ -448,16 +448,12 @@ def _shorter_faults(search: _Search) -> None:
     for place in range(len(search.plan.schedule)):
         while True:
             schedule = list(search.plan.schedule)
-            half = _whole_ms(schedule[place].duration_ns // 2)
+            half = whole_ms(schedule[place].duration_ns // 2)
             schedule[place] = replace(schedule[place], duration_ns=half)
             if half < SHORTEST_FAULT_NS or not search(
                 _replace_parts(search.plan, schedule=schedule)
             ):
                 break
-
-
-def _whole_ms(nanoseconds: int) -> int:
-    return nanoseconds // MILLISECOND * MILLISECOND
 
 
 _FEWER_FAULTS = ("fewer faults", _fewer_in("schedule"))

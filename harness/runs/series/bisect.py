@@ -196,7 +196,7 @@ class Bisection:
                 found < repeats and passed < passes and len(runs) < RETRIES + 3 * (found + passed)
             ):
                 # A simulated run would only repeat itself with the same seed.
-                seed = plan.spec.seed + (len(runs) if plan.runtime in ("sim", VM) else 0)
+                seed = plan.spec.seed + (len(runs) if plan.simulated or plan.runtime == VM else 0)
                 seeded = replace(plan, spec=replace(plan.spec, seed=seed))
                 out = self.out / "bisect" / commit[:12]
                 runs.append(run := trial(seeded, self.kind, checkout.root / self.folder, out))

@@ -13,17 +13,18 @@ import logging
 import os
 import tempfile
 import time
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, wait
 from contextlib import contextmanager
 from dataclasses import replace
-from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import VM, RunSpec
 from harness.core.verdict import ExitCode
+from harness.runs.series.driver import POLL_S
 from harness.runs.series.job import SuiteJob
 from harness.runs.series.worker_pool import AHEAD
 from harness.suites.campaign import RunSummary
@@ -47,27 +48,100 @@ several runs share a task.
 PATIENCE_S = 30.0
 """How long to wait for the scheduler, or for a worker that can make the remaining runs."""
 
+BACKLOG = 10_000
+"""How many runs may wait for one kind of worker, so that the other kind also gets its runs."""
 
-def distribute(
-    address: str, attempt: SuiteJob, simulated: Iterator[RunSpec], real: Iterator[RunSpec]
-) -> Generator[RunSummary]:
-    """Makes the runs on the workers, and yields each summary as soon as its run has ended.
 
-    If a worker or the scheduler is lost, its runs are repeated.
+class DaskExecutor:
+    """Returns each result as soon as possible. The runs of a lost worker or scheduler are repeated.
+
+    ``is_real`` says whether a run has real nodes, and ``kinds`` are its possible answers.
 
     Raises:
         EnvironmentFailure: there is no scheduler, or no worker for the remaining runs.
     """
-    queues = {False: simulated, True: real}
-    while True:
-        with _connected(address) as client:
-            under_way: dict[Future[list[RunSummary]], tuple[tuple[RunSpec, ...], bool]] = {}
-            try:
-                yield from _ended(client, attempt, queues, under_way)
-                return
-            except CancelledError:  # the scheduler was lost, and with it all of its tasks
-                for specs, alone in under_way.values():
-                    queues[alone] = chain(specs, queues[alone])
+
+    def __init__(
+        self, address: str, job: SuiteJob, is_real: Callable[[RunSpec], bool], kinds: set[bool]
+    ) -> None:
+        self._address, self._job, self._is_real = address, job, is_real
+        self._client = _connected(address)
+        self._waiting = {real: deque[RunSpec]() for real in kinds}
+        self._sent: dict[Future[list[RunSummary]], Sequence[RunSpec]] = {}
+        self._blamed: set[RunSpec] = set()
+        self._able = _able(self._client)
+        self._looked = self._heard = time.monotonic()
+
+    def __len__(self) -> int:
+        return sum(map(len, (*self._waiting.values(), *self._sent.values())))
+
+    def _room(self, real: bool) -> int:
+        """The number of further tasks. One is always sent, because a worker may join soon."""
+        sent = sum(self._is_real(specs[0]) is real for specs in self._sent.values())
+        return max(1, self._able[real] * (1 if real else AHEAD)) - sent
+
+    def has_room(self) -> bool:
+        return sum(map(len, self._waiting.values())) < BACKLOG and any(
+            len(specs) < self._room(real) * (1 if real else TOGETHER)
+            for real, specs in self._waiting.items()
+        )
+
+    def submit(self, spec: RunSpec) -> None:
+        self._waiting[self._is_real(spec)].append(spec)
+
+    def _send(self, *specs: RunSpec) -> None:
+        real = self._is_real(specs[0])
+        pool = self._client.get_executor(pure=False, resources={RESOURCE: 1} if real else None)
+        self._sent[pool.submit(on_worker, self._job, specs, real)] = specs
+
+    def ended(self) -> Iterator[RunSummary]:
+        for real, specs in self._waiting.items():
+            while specs and self._room(real) > 0:
+                size = 1 if real or specs[0].runtime == VM else min(TOGETHER, len(specs))
+                self._send(*(specs.popleft() for _ in range(size)))
+        try:
+            for future in wait(self._sent, POLL_S, FIRST_COMPLETED).done:
+                self._heard = time.monotonic()
+                yield from self._results(future)
+            self._look_for_workers()
+        except CancelledError:  # the scheduler was lost, and with it all of its tasks
+            for lost in self._sent.values():
+                self._waiting[self._is_real(lost[0])].extendleft(lost)
+            self._sent.clear()
+            self.close()
+            self._client, self._heard = _connected(self._address), time.monotonic()
+
+    def _results(self, future: Future[list[RunSummary]]) -> list[RunSummary]:
+        from distributed import KilledWorker
+
+        specs, made = self._sent[future], []
+        try:
+            made = future.result()
+        except KilledWorker as error:
+            # Several workers died with these runs, perhaps because of one of them. Each run gets
+            # one more try on its own.
+            if self._blamed.issuperset(specs):
+                words, code = str(error), ExitCode.ENVIRONMENT
+                made = [RunSummary(specs[0], "environment", code, words, kind="environment")]
+            self._blamed.update(specs)
+        for spec in specs[len(made) :]:
+            self._send(spec)
+        del self._sent[future]
+        return made
+
+    def _look_for_workers(self) -> None:
+        if (now := time.monotonic()) - self._looked > LOOK_S:  # workers can join and leave
+            self._able, self._looked = _able(self._client), now
+        able = (self._able[self._is_real(specs[0])] for specs in self._sent.values())
+        if now - self._heard > PATIENCE_S and not all(able):
+            raise EnvironmentFailure(
+                "No worker can make the remaining runs. Start one with `dask worker`, and for "
+                f"runs on real nodes with `--resources {RESOURCE}=1`."
+            )
+
+    def close(self) -> Sequence[RunSummary]:
+        self._client.close()
+        return ()
 
 
 def _connected(address: str) -> Client:
@@ -82,62 +156,6 @@ def _connected(address: str) -> Client:
         return Client(address, timeout=PATIENCE_S, set_as_default=False)
     except (OSError, ValueError) as error:
         raise EnvironmentFailure(f"There is no Dask scheduler at {address}: {error}") from error
-
-
-def _ended(
-    client: Client,
-    attempt: SuiteJob,
-    queues: Mapping[bool, Iterator[RunSpec]],
-    under_way: dict[Future[list[RunSummary]], tuple[tuple[RunSpec, ...], bool]],
-) -> Generator[RunSummary]:
-    from distributed import KilledWorker
-
-    pools = {
-        False: client.get_executor(pure=False),
-        True: client.get_executor(pure=False, resources={RESOURCE: 1}),
-    }
-
-    def send(specs: tuple[RunSpec, ...], alone: bool) -> None:
-        under_way[pools[alone].submit(on_worker, attempt, specs, alone)] = specs, alone
-
-    looked = float("-inf")
-    blamed: set[RunSpec] = set()
-    while True:
-        if time.monotonic() - looked > LOOK_S:  # workers can join and leave
-            able, looked = _able(client), time.monotonic()
-        for alone, wanted in queues.items():
-            # At least one, because a worker may join soon.
-            room = max(1, AHEAD * able[alone]) - sum(it is alone for _, it in under_way.values())
-            for _ in range(room):
-                for first in islice(wanted, 1):
-                    more = 0 if alone or first.runtime == VM else TOGETHER - 1
-                    send((first, *islice(wanted, more)), alone)
-        if not under_way:
-            return
-        done, waiting = wait(under_way, PATIENCE_S, FIRST_COMPLETED)
-        for it in done:
-            specs, alone = under_way[it]
-            made: list[RunSummary] = []
-            try:
-                made = it.result()
-            except KilledWorker as error:
-                # Several workers died with these runs, perhaps because of one of them. Each run
-                # gets one more try on its own.
-                if blamed.issuperset(specs):
-                    words, code = str(error), ExitCode.ENVIRONMENT
-                    made = [RunSummary(specs[0], "environment", code, words, kind="environment")]
-                blamed.update(specs)
-            for spec in specs[len(made) :]:
-                send((spec,), alone)
-            del under_way[it]
-            yield from made
-        if not done:
-            able = _able(client)
-            if not all(able[under_way[it][1]] for it in waiting):
-                raise EnvironmentFailure(
-                    "No worker can make the remaining runs. Start one with `dask worker`, and for "
-                    f"runs on real nodes with `--resources {RESOURCE}=1`."
-                )
 
 
 def _able(client: Client) -> dict[bool, int]:
@@ -160,7 +178,7 @@ def on_worker(attempt: SuiteJob, specs: Sequence[RunSpec], alone: bool) -> list[
     """
     from distributed import get_worker
 
-    here = replace(attempt, scratch=Path(get_worker().local_directory))
+    here = replace(attempt, folder=Path(get_worker().local_directory))
     until, made = time.monotonic() + TOGETHER_S, []
     with machine(alone=alone):
         for spec in specs:

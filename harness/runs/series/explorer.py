@@ -14,8 +14,7 @@ from typing import Any
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
-from harness.nemesis.ranked import DAMAGE
-from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.all_faults import can_damage
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
@@ -57,6 +56,9 @@ class Explorer:
         self._ended = defaultdict[tuple[str, ...], Counter[ExitCode]](Counter)
         self._is_slow = False
         """Whether the system needs more time between faults than ``brutal`` leaves it."""
+        self._with_more_time: list[RunSpec] = []
+        self._hurried: tuple[str, ...] | None = None
+        """The faults that were inconclusive, until their run with more time has ended."""
         self.first = _combination(next(self._specs()))
         self.hints = [*self._can.hints()]
 
@@ -65,13 +67,9 @@ class Explorer:
         while self._can.workloads:
             for spec in self._specs():
                 if (skip := skip - 1) < 0 and not self._always_fails(spec):
-                    was_slow = self._is_slow
                     yield _combination(spec)
-                    if self._is_slow and not was_slow:
-                        before = self._ended[spec.nemeses][ExitCode.INADEQUATE]
-                        yield _combination(replace(spec, intensity="normal"))
-                        # If more time has not helped, the faults were inconclusive anyway.
-                        self._is_slow = before == self._ended[spec.nemeses][ExitCode.INADEQUATE]
+                while self._with_more_time:
+                    yield _combination(self._with_more_time.pop())
 
     def _always_fails(self, spec: RunSpec) -> bool:
         """Whether these faults would only show a known failure again, and hide all others."""
@@ -83,14 +81,20 @@ class Explorer:
         """Learns from a run. Returns False if it only showed that a choice does not fit."""
         spec = run.spec
         self._ended[spec.asked_nemeses][run.exit_code] += 1
-        if spec.intensity == "brutal" and "intensity" not in spec.given:
-            self._is_slow |= run.exit_code is ExitCode.INADEQUATE
+        is_inconclusive = run.exit_code is ExitCode.INADEQUATE
+        if spec.intensity != "brutal" and spec.nemeses == self._hurried:
+            # If more time has not helped, the faults are inconclusive anyway.
+            self._is_slow, self._hurried = not is_inconclusive, None
+        is_hurried = spec.intensity == "brutal" and "intensity" not in spec.given
+        if is_hurried and is_inconclusive and not self._is_slow:
+            self._is_slow, self._hurried = True, spec.nemeses
+            self._with_more_time.append(replace(spec, intensity="normal", seed=0))
         if run.exit_code not in (ExitCode.ENVIRONMENT, ExitCode.USAGE) or run.operations:
             self._worked |= {spec.nodes, spec.isolation, spec.workload}
-        elif not self._worked:
-            self._can.workloads.clear()  # The system does not start, so more runs would not help.
         elif self._give_up(spec, run.sentence):
             return False
+        elif not self._worked:
+            self._can.workloads.clear()  # The system does not start, so more runs would not help.
         if run.exit_code is ExitCode.USAGE and spec.workload in self._can.workloads:
             self._can.workloads.remove(spec.workload)  # The client has a mistake.
         return True
@@ -163,8 +167,7 @@ class Explorer:
         system = self._can.system
         if faults := faults and self._can.chooses_faults:
             every = with_nemeses(replace(spec, nemeses=("all",)), system).nemeses
-            damaging = {variant_of(it)[0] for it in DAMAGE}
-            spec = replace(spec, nemeses=tuple(it for it in every if it not in damaging))
+            spec = replace(spec, nemeses=tuple(name for name in every if not can_damage(name)))
         drawn = swarm(replace(spec, seed=seed), system, nemeses=faults)
         names = ("concurrency", *TRANSACTIONS, *(("intensity", "rate") if faults else ()))
         spec = replace(spec, nemeses=drawn.nemeses, options=drawn.options)

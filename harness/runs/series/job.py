@@ -1,10 +1,14 @@
-"""Makes one of many runs in a temporary folder, and returns a :class:`RunSummary`."""
+"""Makes one of many runs, and returns a :class:`RunSummary`."""
 
 from __future__ import annotations
 
+import sys
 import time
 from collections import Counter
+from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
+from io import BytesIO, TextIOWrapper
+from multiprocessing.connection import Connection
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -14,18 +18,25 @@ from harness.core.errors import HarnessError
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
-from harness.core.protocols import HasLimits
+from harness.core.protocols import HasLimits, HasTrace
 from harness.core.run import RunRecord
 from harness.core.steps import only_reads
 from harness.core.user_code import blamed
 from harness.core.verdict import ExitCode, Verdict, gravest
-from harness.runs.execute import run_quietly
+from harness.engine import PreparedRun
+from harness.engine.overload import was_overloaded
+from harness.reports import json_line
+from harness.runs.deadline import Deadline
+from harness.runs.execute import run_once, run_quietly
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.coverage import coverage
 from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
 from harness.store.results import pack
 from harness.suites.campaign import RunSummary
+
+STOP_S = 0.3
+"""How long servers without traces may take to stop at the end. No check depends on it."""
 
 
 def found_by(record: RunRecord) -> tuple[str, ...]:
@@ -64,6 +75,7 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         interrupted=record.interrupted,
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
+        overloaded=was_overloaded(record),
     )
 
 
@@ -82,60 +94,80 @@ def _kind(record: RunRecord) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """Makes a run in its own folder in ``scratch``, and removes the folder.
+    """Makes a run in a temporary folder. Objects of this class can be sent to another process.
 
-    Objects of this class can be sent to another process. The caller removes ``scratch``, because a
-    killed process may leave folders there. ``yes`` allows faults on other machines.
+    Attributes:
+        folder: holds the folders of the runs. A killed process may leave some there.
+        until: the end of the budget, in seconds since the epoch.
+        yes: allows faults on other machines.
+        states: whether the summary has the states that the run reached, for a guided search.
+        parent: see :class:`Deadline`.
     """
 
-    scratch: Path
+    folder: Path
+    until: float = float("inf")
     yes: bool = field(default=False, kw_only=True)
+    states: bool = field(default=False, kw_only=True)
+    parent: Connection | None = field(default=None, kw_only=True)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
-        """Makes the run and returns its summary.
+        """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
+        with TemporaryDirectory(dir=self.folder) as folder:
+            return self.summary(spec, Path(folder))
 
-        If the run cannot be prepared, the summary has the error.
-        """
-        with TemporaryDirectory(dir=self.scratch) as folder:
-            try:
-                run = prepare(replace(spec, yes=self.yes))
-                # A simulated run only computes, so other processes do not count.
-                clock = time.process_time if run.simulated else time.perf_counter
-                began = clock()
-                record = run_quietly(run, Path(folder))
-            except Exception as raised:
-                if not isinstance(error := blamed(raised), HarnessError):
-                    raise
-                return RunSummary(spec, error.exit_code.name.lower(), error.exit_code, str(error))
-            tried = summary_of(record, spec, clock() - began)
-            if run.simulated and isinstance(run.target, HasLimits):
-                tried = replace(tried, limits=run.target.limits)
-            return self.complete(record, tried)
+    def summary(self, spec: RunSpec, out: Path) -> RunSummary:
+        """Makes the run in ``out``."""
+        deadline = Deadline(self.until, self.parent)
+        try:
+            run = prepare(replace(spec, yes=self.yes))
+            # A simulated run only computes, so other processes do not count.
+            clock = time.process_time if run.simulated else time.perf_counter
+            began = clock()
+            if run.simulated:
+                record = run_quietly(run, out)
+            else:
+                record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
+        except Exception as raised:
+            if not isinstance(error := blamed(raised), HarnessError):
+                raise
+            return RunSummary(spec, error.exit_code.name.lower(), error.exit_code, str(error))
+        tried = summary_of(record, spec, clock() - began)
+        if run.simulated and isinstance(run.target, HasLimits):
+            tried = replace(tried, limits=run.target.limits)
+        if deadline.has_cut() and not run.simulated:
+            tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
+            if tried.exit_code in (ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN):
+                return replace(tried, cut=deadline.phase)
+        tried = replace(tried, coverage=coverage(record)) if self.states else tried
+        return self.complete(record, tried)
+
+    def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:
+        """Makes a run that is not simulated."""
+        if not isinstance(run.target, HasTrace):
+            run = replace(run, own_style=replace(run.style, stop_s=STOP_S))
+        return run_quietly(run, out, deadline.observe, stop=deadline)
 
     def complete(self, _record: RunRecord, tried: RunSummary) -> RunSummary:
-        """Returns the final summary. A subclass can add data from the run's folder.
-
-        This is called before the folder is removed.
-        """
+        """Returns the final summary. A subclass can add data from the run's folder."""
         return tried
 
 
 @dataclass(frozen=True, slots=True)
-class GuidedJob(Job):
-    """Makes a run of a guided search. The summary includes the states that the run reached."""
-
-    def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
-        """Adds the states."""
-        return replace(tried, coverage=coverage(record))
-
-
-@dataclass(frozen=True, slots=True)
 class KeptJob(Job):
-    """Makes a run that takes too long to make it again for its folder."""
+    """Makes a run as ``harness run`` does. In a worker, its output goes into the summary."""
+
+    def __call__(self, spec: RunSpec) -> RunSummary:
+        output = TextIOWrapper(BytesIO(), "utf-8", "replace")
+        with redirect_stdout(output if self.parent else sys.stdout):
+            tried = self.summary(spec, self.folder)
+        output.seek(0)
+        return replace(tried, output=output.read())
+
+    def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:
+        return run_once(run, out, stop=deadline)
 
     def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
-        """Adds the run's folder, and the states for a guided search."""
-        return replace(tried, coverage=coverage(record), packed=pack(record.folder))
+        return replace(tried, folder=record.folder, json=json_line(record))
 
 
 SHRUNK_EACH = 3
@@ -153,19 +185,18 @@ class SuiteJob(Job):
     violation. The summary of a failed run includes the run's folder.
 
     Attributes:
-        until: no run is shrunk after this time, in seconds since the epoch.
         known: how many failures of each kind were already shrunk. After :data:`SHRUNK_EACH` of
             them, no more are shrunk. The caller updates the numbers between runs.
     """
 
-    until: float = float("inf")
     known: Counter[str] = field(default_factory=Counter)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run, and repeats it if this machine had a problem. Returns its summary."""
         tried = Job.__call__(self, spec)
         if tried.exit_code is ExitCode.ENVIRONMENT and not tried.interrupted:
-            tried = replace(Job.__call__(self, spec), before=tried.sentence)
+            again = Job.__call__(self, spec)
+            tried = tried if again.cut else replace(again, before=tried.sentence)
         return tried
 
     def complete(self, record: RunRecord, tried: RunSummary) -> RunSummary:
@@ -195,11 +226,11 @@ class SuiteJob(Job):
         The text is empty if the search was not possible or not complete.
         """
         signature = first_violation(record)
-        simulated = record.plan is not None and record.plan.runtime == "sim"
+        simulated = record.plan is not None and record.plan.simulated
         if signature is None or not simulated or self.known[tried.kind] >= SHRUNK_EACH:
             return ""
         until = time.monotonic() + self.until - time.time()
-        attempts = Trials(signature, self.scratch, until, each=1, most=TRIALS)
+        attempts = Trials(signature, self.folder, until, each=1, most=TRIALS)
         least = search(first_failure(record, signature), attempts, lambda _words: None)
         if attempts.is_over():
             return ""  # an incomplete search depends on the speed of the machine

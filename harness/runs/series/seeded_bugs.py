@@ -7,14 +7,21 @@ made for a particular bug.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.swarm import swarm
+from harness.runs.series.driver import Listed, run_series
+from harness.runs.series.job import Job
+from harness.runs.series.side_by_side import on_real_nodes
+from harness.runs.series.suite_log import Progress
+from harness.runs.series.worker_pool import on_all_cores
 from harness.suites.campaign import RunSummary, Score
 from harness.target.bugs import BUGS, UnknownBug, resolve
 
@@ -89,6 +96,37 @@ class Cell:
         """Creates the score of this cell from its runs."""
         runtime = self.specs[0].runtime
         return Score(self.bug, self.nemeses, self.workload, runtime, tuple(runs), self.mix)
+
+
+class Zoo(Listed):
+    """Makes the runs of all cells. ``scored`` gets the score of each complete cell."""
+
+    def __init__(
+        self, todo: Sequence[Cell], progress: Progress, scored: Callable[[Score], None]
+    ) -> None:
+        super().__init__(spec for cell in todo for spec in cell.specs)
+        self._todo, self._progress, self._scored = [*todo], progress, scored
+        self._runs: list[RunSummary] = []
+
+    def run(self, jobs: int) -> None:
+        """Checks all options, and then makes the runs."""
+        specs, say = [cell.specs[0] for cell in self._todo], self._progress.line
+        real = [spec for spec in specs if not prepare(spec).simulated]
+        with TemporaryDirectory(prefix="harness-") as scratch:
+            job = Job(Path(scratch))
+            if real:
+                run_series(self, on_real_nodes(real, job, jobs, say, ordered=True))
+            else:
+                run_series(self, on_all_cores(job, jobs))
+
+    def learn(self, run: RunSummary) -> None:
+        cell = self._todo[0]
+        if run.spec == cell.specs[len(self._runs)]:  # After Ctrl-C, earlier runs may be missing.
+            self._runs.append(run)
+            self._progress.step(str(cell))
+        if len(self._runs) == len(cell.specs):
+            runs, self._runs = self._runs, []
+            self._scored(self._todo.pop(0).score(runs))
 
 
 def wanted_bugs(names: Sequence[str]) -> list[str]:

@@ -3,52 +3,33 @@
 from __future__ import annotations
 
 import shutil
-import time
-from collections.abc import Generator, Iterable, Iterator, Sequence
-from contextlib import closing
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import takewhile
 from operator import attrgetter
 from pathlib import Path
-from typing import Protocol
 
-from harness import reports
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
 from harness.core.remote import OnOtherMachines
 from harness.core.rng import derive
-from harness.core.verdict import ExitCode, worst_exit
-from harness.privacy.public import public, redactor_for
-from harness.reports.words import outcome
+from harness.core.verdict import ExitCode
 from harness.runs.permission import confirm, scope
 from harness.runs.plan.config import combinations
 from harness.runs.plan.conflicts import MACHINE_OPTIONS
 from harness.runs.plan.hosting import Hosting
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system_name import system_name
-from harness.runs.series.dask_executor import distribute
-from harness.runs.series.dead_ends import DeadEnds
+from harness.runs.series.dask_executor import DaskExecutor
+from harness.runs.series.driver import Budget, Executor, Listed, run_series
+from harness.runs.series.exploration import Exploration
+from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
-from harness.runs.series.worker_pool import campaign
-from harness.store import load_run
-from harness.store.results import UNDER_WAY, Results, unpack
+from harness.runs.series.side_by_side import on_real_nodes
+from harness.runs.series.suite_log import SuiteLog
+from harness.runs.series.worker_pool import on_all_cores
+from harness.store.results import UNDER_WAY
 from harness.suites.campaign import Combination, RunSummary
-from harness.suites.grouping import Signs, group
-
-SET_UP_S = 15.0
-"""An estimate of the time that a run on real nodes takes in addition to its load, in seconds.
-
-It is used until the first run has ended.
-"""
-
-
-class Progress(Protocol):
-    """Shows the progress of a suite."""
-
-    def step(self, words: str) -> None:
-        """Adds 1 to the number of ended runs, and shows ``words`` beside this number."""
-
-    def line(self, text: str) -> None:
-        """Prints a line that stays visible."""
 
 
 def checked(listed: Iterable[tuple[RunSpec, str]], *, elsewhere: bool) -> Iterator[Combination]:
@@ -97,153 +78,86 @@ def confirm_all(specs: Iterable[RunSpec], config: Path | None) -> None:
         confirm(replace(spec, yes=machines(spec) in allowed), remote, faults)
 
 
-@dataclass(slots=True)
-class Queue:
-    """Combinations whose runs share a time budget.
+class Matrix(Listed):
+    """The runs that a suite still lacks: one seed of each combination, then the next seed.
 
-    Attributes:
-        until: the end of the budget. No run starts if it would end later.
-        run_s: an estimate of how long a run takes. It is used until the first one has ended.
-        sent, back: the number of runs that were started, and that have ended.
+    The order of the combinations differs for each seed. So if the time is too short, the missing
+    runs do not always belong to the same combinations.
     """
 
-    numbers: Sequence[int]
-    until: float
-    run_s: float = 0.0
-    sent: int = 0
-    back: int = 0
-    began: float = field(default_factory=time.monotonic)
+    def __init__(
+        self, log: SuiteLog, specs: Sequence[RunSpec], fits: Callable[[RunSpec], bool]
+    ) -> None:
+        self._log = log
+        self._numbers = {made.spec: number for number, made in log.made.items()}
+        super().__init__(
+            replace(spec, seed=seed)
+            for seed in takewhile(lambda _: any(map(fits, specs)), log.results.seeds(log.number))
+            for spec in derive(seed, "order").sample(specs, len(specs))
+            if fits(spec) and not log.results.has(self._numbers[spec], seed)
+        )
 
-    def has_time(self) -> bool:
-        """Whether another run would end in time, if it takes as long as those before."""
-        now = time.monotonic()
-        pace = (now - self.began) / self.back if self.back else self.run_s
-        return now + pace * (self.sent - self.back + 1) <= self.until
-
-
-@dataclass(slots=True)
-class SuiteRun:
-    """A suite in progress. ``keep`` is the number of folders kept for each symptom of a failure."""
-
-    results: Results
-    number: int
-    out: Path
-    keep: int
-    progress: Progress
-    scheduler: str = ""
-    queues: dict[int, Queue] = field(default_factory=dict)
-    seen: set[Signs] = field(default_factory=set)
-    """What the runs with a violation have seen so far."""
-    made: dict[int, Combination] = field(init=False)
-    known: dict[RunSpec, int] = field(init=False)
-    _dead_ends: DeadEnds = field(default_factory=DeadEnds, init=False)
-    _code: ExitCode = field(default=ExitCode.VALID, kw_only=True)
-
-    def __post_init__(self) -> None:
-        self.made = self.results.combinations(self.number)
-        self.known = {it.spec: number for number, it in self.made.items()}
-
-    def run(self, budget_s: float) -> ExitCode:
-        """Makes the runs that the suite still lacks.
-
-        Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early.
-        """
-        scratch = self.out / UNDER_WAY
-        shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
-        scratch.mkdir()
-        job = SuiteJob(scratch, time.time() + budget_s, yes=True)
-        try:
-            with closing(self._ended(job, budget_s)) as finished:
-                for run in finished:
-                    self._keep(run, job)
-        except KeyboardInterrupt:
-            return ExitCode.INTERRUPTED
-        except EnvironmentFailure as error:
-            self.progress.line(f"{error}. Continue with `harness suite --resume`.")
-            return error.exit_code
-        finally:
-            shutil.rmtree(scratch, ignore_errors=True)
-        return self._code
-
-    def _ended(self, job: SuiteJob, budget_s: float) -> Generator[RunSummary]:
-        simulated = [it for it, made in self.made.items() if self._simulated(made.spec)]
-        real = [it for it in self.made if it not in simulated]
-        real_s = max((self.made[it].spec.time_limit_s + SET_UP_S for it in real), default=0.0)
-        began = time.monotonic()
-        until = began + budget_s
-        if self.scheduler:
-            # Two workers must not inject faults into the same machines, so these runs stay here.
-            remote = [it for it in real if self.made[it].spec.is_remote]
-            real = [it for it in real if it not in remote]
-            end = began + budget_s * len(remote) / len(self.made) if remote else began
-            yield from in_time(campaign(self._missing(Queue(remote, end, real_s)), job, 1), end)
-            queues = Queue(simulated, until), Queue(real, until, real_s)
-            everywhere = distribute(self.scheduler, job, *map(self._missing, queues))
-            yield from in_time(everywhere, until)
-            return
-        # A run on real nodes has the machine to itself. The time that such runs do not use goes to
-        # more seeds in simulation.
-        share = began + budget_s * len(simulated) / len(self.made)
-        for some, end, run_s in (
-            (simulated, share, 0.0),
-            (real, until, real_s),
-            (simulated, until, 0.0),
-        ):
-            queue = Queue(some, end, run_s)
-            here = campaign(self._missing(queue), job, jobs=1 if some is real else 0)
-            yield from in_time(here, end)
-
-    def _simulated(self, spec: RunSpec) -> bool:
-        """Whether the run has its own time, so that other runs cannot disturb it."""
-        try:
-            return not spec.is_remote and (prepare(spec).simulated or spec.runtime == VM)
-        except EnvironmentFailure:  # another machine may have what it needs
-            if not self.scheduler:
-                raise
-            return spec.runtime == VM
-
-    def _missing(self, queue: Queue) -> Iterator[RunSpec]:
-        """Yields the runs that are still missing: one seed of each combination, then the next seed.
-
-        The order of the combinations differs for each seed. So if the time is too short, the
-        missing runs do not always belong to the same combinations.
-        """
-        self.queues |= dict.fromkeys(queue.numbers, queue)
-        for seed in self.results.seeds(self.number):
-            for number in derive(seed, "order").sample(queue.numbers, len(queue.numbers)):
-                if self.results.has(number, seed) or self.made[number].spec in self._dead_ends:
-                    continue
-                if not queue.has_time():
-                    return
-                queue.sent += 1
-                yield replace(self.made[number].spec, seed=seed)
-
-    def _keep(self, run: RunSummary, job: SuiteJob) -> None:
-        number = self.known[replace(run.spec, seed=0)]
-        self.queues[number].back += 1
-        folder = None
-        if run.packed and self.results.kept(self.number, run) < self.keep:
-            folder = self.results.place(number, run.spec)
-            unpack(run.packed, folder)
-            reports.write_if_possible(load_run(folder))
-        self.results.add(number, run, folder)
-        job.known[run.kind] += bool(run.shape)
-        if run.exit_code is ExitCode.VIOLATION:
-            before = len(group(self.seen))
-            self.seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
-            if len(group(self.seen)) > before:
-                self.progress.line(f"{self.made[number]}, seed {run.spec.seed}: {run.sentence}")
-        if self._dead_ends.add(run):
-            self._code = worst_exit([self._code, run.exit_code])
-            words = f"{self.made[number]} gets no more runs. {run.sentence}"
-            self.progress.line(public(words, redactor_for(run.spec)))
-        self.progress.step(f"{self.made[number]}: {outcome(run.word)}")
+    def learn(self, run: RunSummary) -> None:
+        self._log.add(run, self._log.made[self._numbers[replace(run.spec, seed=0)]])
 
 
-def in_time(finished: Generator[RunSummary], until: float) -> Generator[RunSummary]:
-    """Yields the runs that end before the time ``until``. Later runs count as missing."""
-    with closing(finished):
-        for run in finished:
-            yield run
-            if time.monotonic() > until:
-                return
+def run_suite(
+    log: SuiteLog, explorer: Explorer | None, budget: Budget, jobs: int, scheduler: str
+) -> ExitCode:
+    """Makes the runs that a suite still lacks.
+
+    Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early.
+    """
+    scratch = log.out / UNDER_WAY
+    shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
+    scratch.mkdir()
+    every = [explorer.first.spec] if explorer else [made.spec for made in log.made.values()]
+
+    def is_real(spec: RunSpec) -> bool:
+        return spec.runtime not in simulators
+
+    def run(specs: Sequence[RunSpec], part: Budget) -> None:
+        def fits(spec: RunSpec) -> bool:
+            is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
+            return not is_late and spec not in log.dead_ends
+
+        job = SuiteJob(scratch, part.until, log.shrunk, yes=True)
+        executor: Executor
+        # Two workers must not inject faults into the same machines, so these runs stay here.
+        if scheduler and not specs[0].is_remote:
+            executor = DaskExecutor(scheduler, job, is_real, {*map(is_real, specs)})
+        elif is_real(specs[0]):
+            executor = on_real_nodes(specs, job, jobs, log.progress.line, ordered=False)
+        else:
+            executor = on_all_cores(job, jobs)
+        strategy = Exploration(log, explorer, fits, part) if explorer else Matrix(log, specs, fits)
+        run_series(strategy, executor, part)
+
+    try:
+        simulators = {spec.runtime for spec in every if _has_own_time(spec, bool(scheduler))}
+        # Simulations would take the processors from real nodes, so each kind has its turn. The
+        # time that the second kind does not use goes to the first.
+        first = [spec for spec in every if (spec.is_remote if scheduler else not is_real(spec))]
+        second = [spec for spec in every if spec not in first]
+        turns = (first, len(first) / len(every)), (second, 1), (second and first, 1)
+        for specs, share in turns:
+            if specs:
+                run(specs, budget.part(share))
+    except KeyboardInterrupt:
+        return ExitCode.INTERRUPTED
+    except EnvironmentFailure as error:
+        log.progress.line(f"{error}. Continue with `harness suite --resume`.")
+        return error.exit_code
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+    return log.code
+
+
+def _has_own_time(spec: RunSpec, elsewhere: bool) -> bool:
+    """Whether other runs cannot disturb a run."""
+    try:
+        return not spec.is_remote and (prepare(spec).simulated or spec.runtime == VM)
+    except EnvironmentFailure:
+        if not elsewhere:  # Another machine may have what it needs.
+            raise
+        return spec.runtime == VM

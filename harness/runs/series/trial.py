@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory, TemporaryFile
+from tempfile import TemporaryDirectory
 
+from harness.core.children import Child
 from harness.core.errors import HarnessError
 from harness.core.findings import finding
 from harness.core.plan import Plan
@@ -109,26 +109,15 @@ def _call(argv: Sequence[str], folder: Path, stop: Callable[[int, int], None]) -
         raise CannotTest(f"The commit has no folder {folder.name}.")
     # Python would use the compiled files of another commit if time and size of a file are equal.
     env = git.environment() | {"PYTHONDONTWRITEBYTECODE": "1", "PWD": str(folder)}
-    # A pipe would stay open as long as a daemon lives that the command has started.
-    with TemporaryFile() as output:
-        with subprocess.Popen(
-            argv,
-            cwd=folder,
-            env=env,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,
-        ) as process:
-            try:
-                process.wait()
-            finally:
-                if process.poll() is None:
-                    stop(process.pid, signal.SIGTERM)
-                    process.wait()
-        output.seek(0)
-        lines = output.read().decode(errors="replace").strip().splitlines()
-    return process.returncode, lines[-1] if lines else "There was no output."
+    with Child(argv, cwd=folder, env=env) as child:
+        try:
+            child.wait()
+            child.detach()  # A build may leave a daemon for the next build.
+        finally:
+            if child.poll() is None:
+                stop(child.pid, signal.SIGTERM)
+                child.wait()
+    return child.returncode, child.last_lines(1) or "There was no output."
 
 
 def _main(file: str, out: str) -> int:

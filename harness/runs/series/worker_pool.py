@@ -1,22 +1,29 @@
-"""Makes many runs on all cores, and yields them in order."""
+"""Executors that make runs in this process, or simulations on all cores."""
 
 from __future__ import annotations
 
 import multiprocessing
 import os
 import signal
-import threading
 from collections import deque
-from collections.abc import Callable, Generator, Iterable
-from concurrent.futures import Future, ProcessPoolExecutor
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor, wait
 from typing import TypeAlias
 
+from harness.core.children import die_with_parent
+from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.processors import cores
+from harness.privacy.output import delivered
+from harness.privacy.redaction import REMEMBERED
+from harness.runs.series.driver import POLL_S, Executor
 from harness.suites.campaign import RunSummary
 
 AnyJob: TypeAlias = Callable[[RunSpec], RunSummary]
 """A function that makes one run. It must be picklable, because another process calls it."""
+
+Started: TypeAlias = Future[tuple[RunSummary, set[str]]]
+"""A run in a worker. It gives its summary, and the secrets that the output must not show."""
 
 AHEAD = 4
 """The number of runs that are submitted in advance for each process.
@@ -25,69 +32,107 @@ This way, a process can begin its next run immediately.
 """
 
 
-def campaign(
-    specs: Iterable[RunSpec | None], attempt: AnyJob, jobs: int = 0
-) -> Generator[RunSummary]:
-    """Makes a run of each spec, and yields the summaries in the order of ``specs``.
-
-    If the caller closes the generator, running jobs are killed. This is safe because jobs in other
-    processes are simulations or emulated machines, which end with their process.
-
-    Args:
-        specs: None means that the next spec depends on a summary that was not yielded yet.
-        jobs: the number of processes. 0 means one for each core. 1 means that this process makes
-            the runs.
-
-    Raises:
-        KeyboardInterrupt: the user interrupted the series, or a run in this process.
-    """
+def on_all_cores(job: AnyJob, jobs: int = 0) -> Executor:
+    """The executor for runs that have their own time. ``jobs`` is 0 for a process on each core."""
     jobs = jobs or cores()
-    if jobs == 1:
-        for tried in map(attempt, filter(None, specs)):
-            if tried.interrupted:
-                raise KeyboardInterrupt
-            yield tried
-        return
-    # forkserver forks from a process without threads, which is safe.
-    context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload([attempt.__module__])
-    before = multiprocessing.active_children()
-    pool = ProcessPoolExecutor(jobs, context, initializer=_in_a_worker)
-    try:
-        pending: deque[Future[RunSummary]] = deque()
-        for spec in specs:
-            if spec is not None:
-                pending.append(pool.submit(attempt, spec))
-            if spec is None or len(pending) > jobs * AHEAD:
-                yield pending.popleft().result()
-        while pending:
-            yield pending.popleft().result()
-    finally:
-        workers = [it for it in multiprocessing.active_children() if it not in before]
-        pool.shutdown(wait=False, cancel_futures=True)
+    return InProcess(job) if jobs == 1 else Pool(job, jobs)
+
+
+class InProcess:
+    """Makes one run after the other in this process."""
+
+    def __init__(self, job: AnyJob) -> None:
+        self._job, self._specs = job, list[RunSpec]()
+
+    def __len__(self) -> int:
+        return len(self._specs)
+
+    def has_room(self) -> bool:
+        return not self._specs
+
+    def submit(self, spec: RunSpec) -> None:
+        self._specs.append(spec)
+
+    def ended(self) -> Sequence[RunSummary]:
+        return [self._job(self._specs.pop())]
+
+    def close(self) -> Sequence[RunSummary]:
+        return ()
+
+
+class Pool:
+    """Makes runs that end with their process, and returns their results in order."""
+
+    def __init__(self, job: AnyJob, jobs: int) -> None:
+        self._job, self._jobs, self._workers = job, jobs, Workers(jobs, job)
+        self._pending: deque[Started] = deque()
+
+    def __len__(self) -> int:
+        return len(self._pending)
+
+    def has_room(self) -> bool:
+        return len(self) <= self._jobs * AHEAD
+
+    def submit(self, spec: RunSpec) -> None:
+        self._pending.append(self._workers.start(self._job, spec))
+
+    def ended(self) -> Iterator[RunSummary]:
+        if wait([self._pending[0]], POLL_S).done:
+            yield result_of(self._pending.popleft())
+
+    def close(self) -> Sequence[RunSummary]:
+        self._workers.kill()
+        return ()
+
+
+class Workers(ProcessPoolExecutor):
+    """Processes that start when they are needed, with the module of ``job`` already imported."""
+
+    def __init__(self, most: int, job: AnyJob) -> None:
+        # forkserver forks from a process without threads, which is safe.
+        context = multiprocessing.get_context("forkserver")
+        context.set_forkserver_preload([job.__module__])
+        self._others = multiprocessing.active_children()
+        super().__init__(most, context, _in_a_worker, (dict(os.environ),))
+
+    def start(self, job: AnyJob, spec: RunSpec) -> Started:
+        return self.submit(_make, job, spec, {*REMEMBERED})
+
+    def kill(self) -> None:
+        """Kills the processes, and waits for their end."""
+        workers = {*multiprocessing.active_children()} - {*self._others}
+        self.shutdown(wait=False, cancel_futures=True)
         for worker in workers:
             worker.kill()
         for worker in workers:
             worker.join()
 
 
-def _in_a_worker() -> None:
+def result_of(future: Started) -> RunSummary:
+    """The result of a run. Raises EnvironmentFailure if a worker has died."""
+    try:
+        summary, secrets = future.result()
+    except BrokenExecutor:
+        words = "The process of a run died. A client may have crashed, or the memory was full"
+        raise EnvironmentFailure(words) from None
+    REMEMBERED.update(secrets)
+    return summary
+
+
+def _make(job: AnyJob, spec: RunSpec, secrets: set[str]) -> tuple[RunSummary, set[str]]:
+    """Makes a run in a worker, where the user's code can print too."""
+    REMEMBERED.update(secrets)
+    with delivered():
+        return job(spec), REMEMBERED
+
+
+def _in_a_worker(environment: dict[str, str]) -> None:
     """Prepares a worker process, which then ends when its parent ends.
 
     The worker ignores signals, because the parent handles them.
     """
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.SIG_IGN)
-    threading.Thread(target=_end_with_parent, daemon=True).start()
-
-
-def _end_with_parent() -> None:
-    """Waits until the parent has ended, even if it was killed, and then ends the worker.
-
-    Without this, the worker would wait forever for data from a pipe. The pipe never closes, because
-    the worker itself also has the writing end open.
-    """
-    parent = multiprocessing.parent_process()
-    assert parent is not None
-    parent.join()
-    os.kill(os.getpid(), signal.SIGKILL)
+        signal.signal(number, lambda *_: None)  # Servers would inherit SIG_IGN.
+    os.environ.clear()  # The server that forks workers may be older than the series.
+    os.environ.update(environment)
+    die_with_parent()

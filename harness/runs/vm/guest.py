@@ -26,6 +26,7 @@ from harness.core.events import RunEvent
 from harness.core.plan import Plan
 from harness.core.protocols import HasTrace
 from harness.core.tasks import task_group
+from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.units import SECOND
 from harness.core.user_code import blamed, save_details
 from harness.engine import PreparedRun, Recording, conduct
@@ -107,7 +108,7 @@ class Guest:
         self._system.picked = as_asked(ExportedRuntime(project) if project else NetnsRuntime())
         run = prepare_on(self._system, plan.spec, plan)
         self._folder = RunFolder(FOLDER, self._folder.meta)  # The set-up begins now.
-        self._folder.save_plan(plan, getattr(run.workload, "defines", ()))
+        self._folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         # A slow shutdown is expensive here, and only a trace must be complete.
         style = REAL if isinstance(run.target, HasTrace) else replace(REAL, stop_s=0.1)
         return replace(run, when_ready=self._with_load, own_style=style)
@@ -120,8 +121,7 @@ class Guest:
         self._plan = plan = parse(self._input(PLAN), Plan, PLAN)
         init.seed_kernel(plan.spec.seed)
         random.seed(plan.spec.seed)
-        if reseed := getattr(self._system.target, "reseed", None):
-            reseed(plan.spec.seed)
+        TargetTraits.of(self._system.target).reseed(plan.spec.seed)
         return replace(prepare_on(self._system, plan.spec, plan), on_load=self._on_load)
 
     def _on_load(self, load: Load) -> None:

@@ -13,10 +13,11 @@ import struct
 from collections import defaultdict
 from contextlib import suppress
 
+from harness.core.children import last_lines
 from harness.runtime.docker.engine import ContainerSpec
 from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.images import CODE
-from harness.runtime.transport import agent_command
+from harness.runtime.transport import END_S, LAST_LINES, agent_command
 
 HOMES = "/homes"
 """The folder in which the agent sees the nodes' homes."""
@@ -33,10 +34,6 @@ STDOUT, STDERR = 1, 2
 _HEADER = struct.Struct(">BxxxI")
 """The header before each chunk of output: the stream's number and the chunk's length (Docker Engine
 API, "Attach to a container", stream format)."""
-END_S = 5.0
-"""How long an agent may take to undo its changes and end."""
-
-_LAST_LINES = 5
 
 
 def agent_container(name: str, image: str, labels: dict[str, str], *, disks: bool) -> ContainerSpec:
@@ -111,8 +108,8 @@ class AttachedTransport:
         self._socket.close()
 
     def last_lines(self) -> str:
-        *lines, _ = self._output[STDERR].decode(errors="replace").split("\n")
-        return "; ".join(it.strip() for it in lines[-_LAST_LINES:])
+        complete, _, _ = self._output[STDERR].rpartition(b"\n")
+        return last_lines(complete.decode(errors="replace"), LAST_LINES)
 
     async def _await_end(self) -> None:
         with suppress(TimeoutError):

@@ -19,7 +19,6 @@ import json
 import re
 import shlex
 import shutil
-import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import cache, partial
 from pathlib import Path
@@ -27,6 +26,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, TypeAlias
 
 from harness.agent.disk.copies import with_moved_addresses
+from harness.core.children import Child, last_lines
 from harness.core.cluster import ServerSpec
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
@@ -44,19 +44,6 @@ _BRIDGE_NAME = "com.docker.network.bridge.name"
 _READ_S = 30.0
 START_S = 900.0
 """The time limit of a command. It is long, because images may have to be pulled and built."""
-
-_KILLED_WITH_HARNESS: Sequence[str] = ()
-if sys.platform == "linux":
-    # If this command outlived a killed harness, it would create containers that are never removed.
-    # The kernel kills it instead (PR_SET_PDEATHSIG, prctl(2)).
-    _PRCTL = "import ctypes, os, sys; ctypes.CDLL(None).prctl(1, 9); "
-    _KILLED_WITH_HARNESS = (
-        sys.executable,
-        "-I",
-        "-S",
-        "-c",
-        f"{_PRCTL}os.execvp(sys.argv[1], sys.argv[1:])",
-    )
 
 
 @cache
@@ -238,7 +225,10 @@ async def execute(file: File, path: Path, project: str, original: str, *words: s
     """
     await asyncio.to_thread(path.write_text, json.dumps(file, indent=2) + "\n")
     options = ["--project-directory", str(Path(original).parent), "-p", project, "-f", str(path)]
-    return await _run_async([*command(), *options, *words])
+    with Child([*command(), *options, *words]) as child:
+        if not await child.ended(START_S):
+            return f"not done after {START_S:.0f} s"
+    return _last_lines(child.last_lines(2)) if child.returncode else None
 
 
 async def provide_images(
@@ -258,32 +248,9 @@ async def provide_images(
         return error or (await do("pull", *missing) if missing else None)
 
 
-async def _run_async(argv: Sequence[str]) -> str | None:
-    """Runs a command. Returns its last lines if it failed, else None."""
-    process = await asyncio.create_subprocess_exec(
-        *_KILLED_WITH_HARNESS,
-        *argv,
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-        start_new_session=True,
-    )
-    try:
-        async with asyncio.timeout(START_S):
-            output, _ = await process.communicate()
-    except TimeoutError:
-        return f"not done after {START_S:.0f} s"
-    finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-    return _last_lines(output.decode(errors="replace")) if process.returncode else None
-
-
 def _last_lines(output: str) -> str:
     """The last two lines, because the last one alone often says only that something failed."""
-    lines = [line.strip() for line in output.splitlines() if line.strip()]
-    return "; ".join(lines[-2:]) or "it printed no error"
+    return last_lines(output, 2) or "it printed no error"
 
 
 def _replicas(service: Mapping[str, Any]) -> int:

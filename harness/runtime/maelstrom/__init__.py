@@ -24,7 +24,6 @@ from harness.core.protocols import StdioTarget
 from harness.core.tasks import shielded
 from harness.runtime.controls import SelfContained
 from harness.runtime.maelstrom.cluster import Dispatcher, MaelstromCluster, Member, Processes
-from harness.runtime.maelstrom.programs import Guard
 from harness.runtime.maelstrom.router import Router
 from harness.runtime.maelstrom.services import services
 
@@ -63,7 +62,7 @@ class MaelstromRuntime(SelfContained):
         router = Router(request.nodes, request.seed)
         greetings = target.greetings(request.nodes)
         dispatcher = Dispatcher(members, router, services(request.seed), greetings, target.look())
-        processes = Processes(members, dispatcher, await Guard.start())
+        processes = Processes(members, dispatcher)
         try:
             yield MaelstromCluster(request, router, processes, dispatcher)
         finally:

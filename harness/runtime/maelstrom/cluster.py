@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.controls import BaseCluster
-from harness.runtime.maelstrom.programs import Guard, Program
+from harness.runtime.maelstrom.programs import Program
 from harness.runtime.maelstrom.router import Router
 from harness.runtime.maelstrom.services import Body, Service
 
@@ -46,7 +46,7 @@ class Member:
         """Kills a program that violated the protocol. The reason is written into its log."""
         if self.program is not None and not self.program.error:
             self.program.error = reason
-            self.program.send_signal(signal.SIGKILL)
+            self.program.process.signal_group(signal.SIGKILL)
 
 
 @dataclass(slots=True)
@@ -192,10 +192,9 @@ def _line(source: str, to: str, body: Body) -> bytes:
 class Processes:
     """Implements :class:`~harness.core.cluster.ProcessControl` by signals to process groups."""
 
-    def __init__(self, members: Mapping[str, Member], dispatcher: Dispatcher, guard: Guard) -> None:
+    def __init__(self, members: Mapping[str, Member], dispatcher: Dispatcher) -> None:
         self._members = members
         self._dispatcher = dispatcher
-        self._guard = guard
 
     async def launch(self, node: str, spec: ServerSpec) -> None:
         self._members[node].spec = spec
@@ -213,7 +212,7 @@ class Processes:
             if member.spec is None:
                 raise EnvironmentFailure(f"{node} was never launched, so it cannot start again")
             if member.program is None:
-                program = await Program.start(member.home, member.spec, self._guard)
+                program = Program.start(member.home, member.spec)
                 member.program, member.initialized = program, False
                 member.starts += 1
                 member.task = asyncio.create_task(self._run(member, program))
@@ -228,7 +227,6 @@ class Processes:
             if program.error:
                 with (member.home / "log.txt").open("a") as log:
                     log.write(f"\n{program.error}\n")
-            self._guard.toggle(program.process.pid)
             member.program = None
             member.waiting.clear()
             self._dispatcher.ended(member)
@@ -249,15 +247,14 @@ class Processes:
         member = self._members[node]
         if member.program is None or member.task is None:
             return True
-        member.program.send_signal(number)
+        member.program.process.signal_group(number)
         done, _ = await asyncio.wait([member.task], timeout=timeout_s)
         return bool(done)
 
     async def close(self) -> None:
-        """Kills all programs, and ends the guard."""
+        """Kills all programs."""
         for node in self._members:
             await self.kill(node)
-        await self._guard.close()
 
     async def pause(self, node: str) -> None:
         self._set_paused(node, paused=True)
@@ -268,7 +265,7 @@ class Processes:
     def _set_paused(self, node: str, *, paused: bool) -> None:
         program = self._members[node].program
         if program is not None:
-            program.send_signal(signal.SIGSTOP if paused else signal.SIGCONT)
+            program.process.signal_group(signal.SIGSTOP if paused else signal.SIGCONT)
             program.paused = paused
 
     async def state(self, node: str) -> ProcessState:

@@ -12,12 +12,13 @@ import os
 import shutil
 import signal
 import struct
-import sys
 import termios
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from subprocess import PIPE
 
+from harness.core.children import Child
 from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
 
@@ -38,58 +39,8 @@ The first ``CHECKS`` checks follow each other without a pause. After that, there
 ``CHECK_S`` seconds before each check.
 """
 
-_GUARD = """
-import os, signal, sys
-groups = set()
-for line in sys.stdin:
-    groups ^= {int(line)}
-for group in groups:
-    try:
-        os.killpg(group, signal.SIGKILL)
-    except OSError:
-        pass
-"""
-
-
-_WAIT_FOR_GUARD = 'read -r _ && exec "$@"'
-"""A shell script that waits for a line and then starts the program.
-
-The harness writes this line after it has added the process to the :class:`Guard`. If the harness
-ends before that, the program never starts.
-"""
-
-
-class Guard:
-    """A process that kills the nodes' programs when the harness ends in any way.
-
-    The guard notices the end, because its standard input closes then. :meth:`start` creates the
-    guard.
-    """
-
-    def __init__(self, process: asyncio.subprocess.Process) -> None:
-        self._process = process
-
-    @classmethod
-    async def start(cls) -> Guard:
-        """Starts the guard in a session of its own, so that Ctrl-C does not reach it."""
-        return cls(
-            await asyncio.create_subprocess_exec(
-                *(sys.executable, "-I", "-S", "-c", _GUARD),
-                stdin=asyncio.subprocess.PIPE,
-                start_new_session=True,
-            )
-        )
-
-    def toggle(self, group: int) -> None:
-        """Adds a process group to those that the guard kills. A second call removes it again."""
-        assert self._process.stdin is not None
-        self._process.stdin.write(f"{group}\n".encode())
-
-    async def close(self) -> None:
-        """Ends the guard. It kills the groups that are left."""
-        assert self._process.stdin is not None
-        self._process.stdin.close()
-        await self._process.wait()
+_WAIT_FOR_LINE = 'read -r _ && exec "$@"'
+"""Starts the program only after the harness has made sure that it cannot be left behind."""
 
 
 def _check_executable(program: str, path: str | None) -> None:
@@ -106,7 +57,8 @@ def _check_executable(program: str, path: str | None) -> None:
 class Program:
     """A running program of a node. Each start of the node creates a new object."""
 
-    def __init__(self, process: asyncio.subprocess.Process, stdin: int) -> None:
+    def __init__(self, process: Child) -> None:
+        assert process.stdin is not None
         self.process = process
         self.paused = False
         self.error = ""
@@ -118,12 +70,14 @@ class Program:
         raft.py is one). Until this is known, each line is written when the program has read the one
         before.
         """
-        self._stdin = stdin
+        self._stdin = process.stdin.fileno()
+        os.set_blocking(self._stdin, False)
+        os.write(self._stdin, b"\n")  # See _WAIT_FOR_LINE.
         self._lines: asyncio.Queue[bytes] = asyncio.Queue()
         self._writing = asyncio.create_task(self._write_lines())
 
     @classmethod
-    async def start(cls, home: Path, spec: ServerSpec, guard: Guard) -> Program:
+    def start(cls, home: Path, spec: ServerSpec) -> Program:
         """Starts the program in the current folder, in a process group of its own.
 
         The program's log is written to the folder ``home``.
@@ -133,28 +87,9 @@ class Program:
         """
         env = {**os.environ, **spec.env}
         _check_executable(spec.argv[0], env.get("PATH"))
-        read_end, stdin = os.pipe()
-        os.set_blocking(stdin, False)
-        try:
-            with (home / "log.txt").open("ab") as log:
-                process = await asyncio.create_subprocess_exec(
-                    *("/bin/sh", "-c", _WAIT_FOR_GUARD, "sh", *spec.argv),
-                    # asyncio's own pipe is a socket, which a program cannot open as /dev/stdin.
-                    stdin=read_end,
-                    stdout=asyncio.subprocess.PIPE,
-                    stderr=log,
-                    env=env,
-                    start_new_session=True,
-                    limit=MAX_LINE,
-                )
-        except BaseException:
-            os.close(stdin)
-            raise
-        finally:
-            os.close(read_end)
-        guard.toggle(process.pid)
-        os.write(stdin, b"\n")
-        return cls(process, stdin)
+        argv = ["/bin/sh", "-c", _WAIT_FOR_LINE, "sh", *spec.argv]
+        with (home / "log.txt").open("ab") as log:
+            return cls(Child(argv, stdin=PIPE, stdout=PIPE, stderr=log, env=env))
 
     def write(self, line: bytes) -> None:
         """Queues a line for the program's standard input. Does not wait until it is written."""
@@ -184,25 +119,19 @@ class Program:
         ended."""
         reading = asyncio.create_task(self._read_output(handle))
         try:
-            await self.process.wait()
+            await self.process.ended()
             # End the processes that it started.
-            self.send_signal(signal.SIGKILL)
+            self.process.signal_group(signal.SIGKILL)
             await asyncio.wait([reading], timeout=LAST_OUTPUT_S)
         finally:
             reading.cancel()
             self._writing.cancel()
             await asyncio.wait([reading, self._writing])
-            os.close(self._stdin)
+            self.process.close()
 
     async def _read_output(self, handle: Callable[[bytes], None]) -> None:
-        assert self.process.stdout is not None
         try:
-            async for line in self.process.stdout:
+            async for line in await self.process.reader(MAX_LINE):
                 handle(line)
         except ValueError:
             handle(f"(a line of more than {MAX_LINE >> 20} MB)".encode())
-
-    def send_signal(self, number: signal.Signals) -> None:
-        """Sends a signal to all processes of the group."""
-        with suppress(ProcessLookupError, PermissionError):
-            os.killpg(self.process.pid, number)

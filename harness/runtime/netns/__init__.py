@@ -15,7 +15,6 @@ import json
 import os
 import socket
 import stat
-import subprocess
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -23,9 +22,11 @@ from dataclasses import dataclass, replace
 
 from harness.agent.disk.temporary import HOMES
 from harness.agent.network import bridge
+from harness.core.children import last_lines
 from harness.core.cluster import Cluster, Place, Provision, ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.core.programs import programs_of
+from harness.core.traits import TargetTraits
 from harness.runtime import client_network, disks
 from harness.runtime.controls import (
     AgentCluster,
@@ -36,6 +37,7 @@ from harness.runtime.controls import (
 )
 from harness.runtime.netns import environment, groups
 from harness.runtime.port_forwarder import PortForwarder
+from harness.runtime.programs import run
 from harness.runtime.transport import HARNESS, Agent, SubprocessTransport, agent_command
 
 _PROBE_S = 20.0
@@ -166,7 +168,7 @@ async def _build(
         inside = {node: f"{home}/{disks.DATA}" for node, home in homes}
         request.say(await disks.mount(agent, inside))
 
-    inherits = getattr(request.target, "inherits_environment", False)
+    inherits = TargetTraits.of(request.target).inherits_environment
     variables = environment.inherited() if inherits else {}
 
     async def spawn(node: str, spec: ServerSpec) -> None:
@@ -211,16 +213,9 @@ def _abilities() -> tuple[str | None, Mapping[str, str | None]]:
     The first value is None if a cluster is possible. The second value maps each tool to None if it
     works, otherwise to the reason why it does not.
     """
-    command = agent_command(sys.executable, HARNESS, "hello")
-    try:
-        ended = subprocess.run(
-            command, check=False, capture_output=True, text=True, timeout=_PROBE_S
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        return f"the agent cannot be started: {error}", {}
+    ended = run(agent_command(sys.executable, HARNESS, "hello"), _PROBE_S)
     if ended.returncode != 0:
-        lines = [line for line in ended.stderr.splitlines() if line.strip()]
-        return lines[-1] if lines else f"the agent ended with status {ended.returncode}", {}
+        return last_lines(ended.stderr, 1) or f"the agent ended with status {ended.returncode}", {}
     with suppress(ValueError):
         abilities: dict[str, str | None] = json.loads(ended.stdout)
         # Servers run as the same user as the agent, so the agent may limit them.

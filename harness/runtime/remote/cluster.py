@@ -57,7 +57,7 @@ class RemoteCluster(BaseCluster):
         return Place(node, self.addresses, python, code, home)
 
     def wall_offset_ns(self, node: str) -> int:
-        """Implements :class:`~harness.core.machine_clocks.HasWallOffsets`."""
+        """Implements :meth:`~harness.core.traits.ClusterTraits.wall_offset_ns`."""
         return self.clock_reader.wall_offset_ns(node)
 
     @property

@@ -17,6 +17,7 @@ from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.plan import RunSpec
 from harness.core.process_clocks import PROCESS_CLOCKS
+from harness.core.tasks import running_loop
 from harness.runtime.controls import SHAPING, TOOLS, Clocks, Network, Resources, why_unavailable
 from harness.runtime.remote.agents import Agents, on_all, started
 from harness.runtime.remote.clocks import ClockReader
@@ -39,9 +40,7 @@ _FIRST_PROBES_S = 6.0
 
 def run_now(work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine to its end, even if this thread already has an event loop."""
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
+    if not running_loop():
         return asyncio.run(work)
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(asyncio.run, work).result()

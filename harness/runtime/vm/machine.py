@@ -9,7 +9,6 @@ import re
 import select
 import socket
 import struct
-import subprocess
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
@@ -18,6 +17,7 @@ from tempfile import TemporaryFile
 from typing import IO, Any
 
 from harness.agent.linux import memfd_create
+from harness.core.children import Child
 from harness.core.errors import EnvironmentFailure
 from harness.core.processors import cores
 from harness.runtime.vm import cache, init
@@ -85,17 +85,10 @@ class Machine:
                 passed.callback(os.close, incoming := os.dup(files[-1]))
                 files.append(incoming)
                 command += ["-incoming", "defer"]
-            self._process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *command],
-                stdin=subprocess.DEVNULL,
-                stdout=self._console,
-                stderr=self._console,
-                env={**os.environ, "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"},  # saves time
-                pass_fds=files,
-                process_group=0,  # Ctrl-C is for the harness.
+            env = {**os.environ, "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}  # saves time
+            self._process = self._stack.enter_context(
+                Child(command, stdout=self._console, stderr=self._console, env=env, pass_fds=files)
             )
-            self._stack.callback(self._process.wait)
-            self._stack.callback(self._process.kill)
         self._replies = self._stack.enter_context(self._monitor.makefile("rb", buffering=0))
         self._execute("qmp_capabilities")
         if snapshot:

@@ -7,6 +7,7 @@ import stat
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
+from harness.core.children import last_lines
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.host_python import interpreter, libraries
 from harness.runtime.programs import run
@@ -36,9 +37,7 @@ def ram_disk(kernel_modules: Path) -> bytes:
     files |= {name: kernel_modules / "kernel" / name for name in init.MODULES}
     done = run([str(programs[0]), "-I", "-S", "-c", _LIST_MODULES, init.__file__])
     if done.returncode:
-        raise EnvironmentFailure(
-            f"This Python cannot start a guest: {done.stderr.splitlines()[-1]}"
-        )
+        raise EnvironmentFailure(f"This Python cannot start a guest: {last_lines(done.stderr, 1)}")
     for line in done.stdout.splitlines():
         name, file = line.split(" ", 1)
         if (path := Path(file)).suffix == ".py":

@@ -24,9 +24,8 @@ from harness.runtime.vm.machine import QEMU
 
 def lacks_emulator() -> str | None:
     """Why no guest can start. The replay of a packed run needs nothing else."""
-    for program, package in ((QEMU, "qemu-system-x86"), ("setpriv", "util-linux")):
-        if not shutil.which(program):
-            return f"{program} is missing (Debian: apt-get install {package})"
+    if not shutil.which(QEMU):
+        return f"{QEMU} is missing (Debian: apt-get install qemu-system-x86)"
     return None
 
 

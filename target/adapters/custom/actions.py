@@ -36,7 +36,7 @@ QUICK_STATUS_S = 0.2
 class Actions:
     """Chooses the node for each action, limits its time, and interprets its outcome.
 
-    Implements :class:`~harness.core.operators.Operator`. A subclass calls the system.
+    Implements :class:`~harness.core.traits.Operator`. A subclass calls the system.
     """
 
     def __init__(self, target: Any, options: TargetOptions) -> None:

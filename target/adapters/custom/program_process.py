@@ -10,14 +10,15 @@ import asyncio
 import json
 import os
 import signal
-import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from subprocess import PIPE
 from typing import Any
 
 from harness.analysis.crash_log import quoted
+from harness.core.children import Child
 from harness.core.errors import UsageError
 from harness.core.operations import Call
 from harness.core.user_code import Mistake
@@ -30,17 +31,10 @@ _EXIT_S = 0.2
 """How often to look for an exit. A child of the process may keep the pipes open."""
 
 
-async def spawn(argv: Sequence[str], variables: Mapping[str, str]) -> subprocess.Popen[bytes]:
+async def spawn(argv: Sequence[str], variables: Mapping[str, str]) -> Child:
     """Starts a program in the network of this thread. Raises UsageError if that is not possible."""
     try:
-        return subprocess.Popen(  # noqa: ASYNC220
-            argv,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            env={**os.environ, **variables},
-            start_new_session=True,
-        )
+        return Child(argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, env={**os.environ, **variables})
     except OSError as error:
         raise UsageError(f"client {argv[0]} cannot be started: {error.strerror}") from error
 
@@ -63,7 +57,7 @@ class ProgramProcess:
         reaped: is done when the process is gone.
     """
 
-    def __init__(self, child: subprocess.Popen[bytes], log: Callable[[bytes], None]) -> None:
+    def __init__(self, child: Child, log: Callable[[bytes], None]) -> None:
         assert child.stdin is not None
         assert child.stdout is not None
         assert child.stderr is not None
@@ -170,8 +164,7 @@ class ProgramProcess:
             with suppress(TimeoutError):
                 async with asyncio.timeout(POLL_S if self.start_s is None else _EXIT_S):
                     await self._ended.wait()
-        while self._child.poll() is None:  # noqa: ASYNC110
-            await asyncio.sleep(POLL_S)
+        await self._child.stop()
 
     def end(self) -> None:
         """Kills the process and its group. Idempotent."""
@@ -179,8 +172,7 @@ class ProgramProcess:
             return
         self._ended.set()
         self.idle.set()
-        with suppress(OSError):
-            os.killpg(self._child.pid, signal.SIGKILL)
+        self._child.signal_group(signal.SIGKILL)
         with suppress(OSError):  # This also ends a client that has left the group.
             self._input.close()
         self._read_errors()

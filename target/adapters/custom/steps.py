@@ -16,6 +16,7 @@ from harness.core.operations import FIRST_FINAL, Call
 from harness.core.protocols import TargetOptions
 from harness.core.rng import derive
 from harness.core.steps import as_steps
+from harness.core.tasks import running_loop
 from harness.core.transactions import DELETE, LIST_APPEND, READ, SELECT, Step
 from harness.core.values import Value, thaw
 
@@ -58,7 +59,7 @@ class Steps(list[tuple[Any, ...]]):
 
     def _with_pauses(self) -> Iterator[tuple[Any, ...]]:
         for place, step in enumerate(self[:]):
-            if place and not _in_event_loop():
+            if place and not running_loop():
                 time.sleep(self._pauses.draw())
             yield step
 
@@ -67,14 +68,6 @@ class Steps(list[tuple[Any, ...]]):
             if place:
                 await asyncio.sleep(self._pauses.draw())
             yield step
-
-
-def _in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 def answered_steps(call: Call, answers: Any, model: str | None, who: str) -> tuple[Step, ...]:

@@ -6,7 +6,7 @@ import pytest
 
 from harness.agent.disk.node_disk import NodeDisk
 from harness.nemesis.disk import DAMAGES
-from tests.unit.agent.test_power_loss import content, create
+from tests.unit.agent.tree_files import content, create
 
 SOUND = bytes(range(1, 200))
 

@@ -12,6 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from harness.agent.disk.node_disk import NodeDisk
 from harness.agent.disk.tree import Inode, Tree
+from tests.unit.agent.tree_files import content, create
 
 PAGE = 4096
 places = st.sampled_from([0, 1, 7, PAGE - 1, PAGE, PAGE + 3, 3 * PAGE])
@@ -36,16 +37,6 @@ class Lenient(random.Random):
 
     def getrandbits(self, k: int) -> int:
         return super().getrandbits(k)
-
-
-def content(file: Inode) -> bytes:
-    return file.content.read(0, 1 << 30)
-
-
-def create(tree: Tree, name: str, data: bytes = b"") -> Inode:
-    tree.link(tree.root, name, file := tree.new_inode(stat.S_IFREG))
-    tree.write(file, 0, data)
-    return file
 
 
 class PowerLosses(RuleBasedStateMachine):

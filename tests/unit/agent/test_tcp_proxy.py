@@ -5,23 +5,12 @@ from __future__ import annotations
 import asyncio
 import functools
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager
 
 import pytest
 
 from harness.agent.network import tcp_proxy
-
-LOOPBACK = "127.0.0.1"
-Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-
-
-@asynccontextmanager
-async def listening(serve: Serve) -> AsyncIterator[int]:
-    server = await asyncio.start_server(serve, LOOPBACK, 0)
-    async with server:
-        port: int = server.sockets[0].getsockname()[1]
-        yield port
+from tests.unit.agent.listeners import LOOPBACK, listening
 
 
 def running_proxy() -> AbstractAsyncContextManager[int]:

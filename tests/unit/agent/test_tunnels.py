@@ -22,7 +22,7 @@ from harness.runtime.remote.agents import Agents, started
 from harness.runtime.remote.site import FIRST_LINE, Site
 from harness.runtime.remote.tunnel import LARGE_REQUESTS, SMALL_BYTES, Tunnel
 from tests.conformance.conftest import until
-from tests.unit.agent.test_tcp_proxy import LOOPBACK, listening
+from tests.unit.agent.listeners import LOOPBACK, listening
 
 pytestmark = [pytest.mark.skipif(sys.platform != "linux", reason="the agent needs Linux")]
 

@@ -16,19 +16,11 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.core.verdict import Verdict
+from tests.unit.check.faults import NODES, PROOF, fault
 from tests.unit.check.make import write_traces
 from tests.unit.check.raft.lines import durable
 
-NODES = ("n1", "n2", "n3")
-PROOF = Proof(True, "")
 HUB = {"n1": ["n3", "n4", "n5"], "n3": ["n4", "n5"], "n4": ["n5"]}
-
-
-def fault(kind: str, **resolved: Value) -> FaultRecord:
-    """Returns a fault that lasts from 2 s to 12 s."""
-    return FaultRecord(
-        "F1", kind, 0, 2 * SECOND, 12 * SECOND, "", resolved, PROOF, PROOF, None, 12 * SECOND
-    )
 
 
 def writes(answered: tuple[range, ...], node: str = "n2") -> History:

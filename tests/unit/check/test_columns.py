@@ -31,7 +31,7 @@ from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.edn_writer import to_edn
 from tests.toolchain import need_native
-from tests.unit.check.test_excerpts import long_history
+from tests.unit.check.long_histories import long_history
 
 need_native()
 

@@ -25,7 +25,7 @@ from harness.runs.judge.run_checks import Choices
 from tests.fuzz_compiled_transactions import compare_analyses, compare_files, varied_history
 from tests.fuzz_reader import compare
 from tests.toolchain import need_native
-from tests.unit.histories.test_compiled_reader import Trickle
+from tests.unit.histories.inputs import Trickle
 
 need_native()
 

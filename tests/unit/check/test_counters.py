@@ -6,7 +6,7 @@ import random
 from itertools import chain, combinations, permutations
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from harness.checker import check
@@ -16,6 +16,7 @@ from harness.core.operations import History, Operation
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import Verdict
+from tests.properties import ONLY_VIOLATIONS
 from tests.unit.check.make import FAIL, INFO, OK, history, judged, kinds, operation
 
 ADDS = (operation("add", 5, 0, 10), operation("add", 2, 20, 30))
@@ -182,6 +183,7 @@ def _legal(order: tuple[Operation, ...]) -> bool:
     return True
 
 
+@settings(ONLY_VIOLATIONS, max_examples=settings().max_examples)
 @given(growing_counters())
 def test_a_violation_has_no_legal_order(drawn: History) -> None:
     """Every violation that the check reports must be real.
@@ -190,15 +192,15 @@ def test_a_violation_has_no_legal_order(drawn: History) -> None:
     possible sum.
     """
     result = CHECKERS["counter"].check(Evidence(drawn), Limits())
-    if result.verdict is Verdict.INVALID:
-        assert not legal_in_some_order(drawn), result
-        for anomaly in result.anomalies:
-            shown = [item for item in drawn.operations if item.index in anomaly.operations]
-            if len(shown) > 1 and anomaly.kind != "surplus":
-                # The shown operations alone are a violation, if the counter may begin higher.
-                first = min(shown, key=lambda item: item.start)
-                base = operation("add", first.result, -9, -5)
-                assert not legal_in_some_order(history(base, *shown)), (shown, anomaly)
+    assume(result.verdict is Verdict.INVALID)
+    assert not legal_in_some_order(drawn), result
+    for anomaly in result.anomalies:
+        shown = [item for item in drawn.operations if item.index in anomaly.operations]
+        if len(shown) > 1 and anomaly.kind != "surplus":
+            # The shown operations alone are a violation, if the counter may begin higher.
+            first = min(shown, key=lambda item: item.start)
+            base = operation("add", first.result, -9, -5)
+            assert not legal_in_some_order(history(base, *shown)), (shown, anomaly)
 
 
 def test_steps_are_sharper_than_bounds() -> None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from harness.checker import parse_model
@@ -16,7 +16,8 @@ from harness.core import findings
 from harness.core.operations import Operation, Outcome
 from harness.core.verdict import LEVELS, Verdict
 from tests.fuzz_checker import linearizable
-from tests.unit.check.test_losses import NODES, final, judged, op
+from tests.properties import ONLY_VIOLATIONS
+from tests.unit.check.final_reads import NODES, final, judged, op
 
 FAIL, INFO = Outcome.FAIL, Outcome.INFO
 
@@ -63,6 +64,7 @@ def test_the_later_reads_of_a_recorded_history_show_that_a_value_is_gone() -> No
     assert "2 from key k, but this value was never acknowledged" in result.anomalies[0].sentence
 
 
+@ONLY_VIOLATIONS
 @given(st.data())
 def test_every_dirty_read_contradicts_the_final_one(data: st.DataObject) -> None:
     operations = []
@@ -76,6 +78,6 @@ def test_every_dirty_read_contradicts_the_final_one(data: st.DataObject) -> None
         seen = data.draw(st.sampled_from((None, 1, 2, 3, 4)))
         operations.append(op("read", seen, start, start + data.draw(st.integers(0, 3))))
     operations.append(final("read", data.draw(st.sampled_from((None, 1, 2, 3, 4)))))
-    if any(dirty_reads(endings(operations))):
-        ordered = sorted(operations, key=lambda it: it.start)
-        assert not linearizable(ordered, parse_model("register"))
+    assume(any(dirty_reads(endings(operations))))
+    ordered = sorted(operations, key=lambda it: it.start)
+    assert not linearizable(ordered, parse_model("register"))

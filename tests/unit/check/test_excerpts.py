@@ -14,43 +14,9 @@ from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.explain import excerpt
 from harness.checker.explain.minimize import fails_at
 from harness.checker.search.limits import Budget
-from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome, written
+from harness.core.operations import Call, History, Operation, Outcome, written
 from harness.core.protocols import Evidence, Limits
-
-
-def long_history(rng, length=600):
-    """A register with one wrong read, or with wrong reads at the end, which may be final reads."""
-    values, cas = rng.choice([4, 10**9]), rng.choice([0, 0.2])
-    lost, ends_wrong = rng.choice([0, 0, 0.01]), rng.random() < 0.4
-    wrong_at = -1 if ends_wrong else rng.randrange(length)
-    operations, held, free = [], [None], [0] * rng.choice([2, 5])
-    for number in range(length):
-        client = min(range(len(free)), key=free.__getitem__)
-        now = 100 * number + 50  # when the operation takes effect
-        start = max(free[client] + 1, now - rng.randrange(300))
-        end = free[client] = min(now + rng.randrange(300), now + 100 * len(free) - 102)
-        outcome, result, error, new = Outcome.OK, None, None, rng.randrange(values)
-        if number == wrong_at:
-            call, result = Call("read"), rng.choice([*held[-9:], rng.choice(held), None, -1])
-        elif rng.random() < 0.5:
-            call, result = Call("read"), held[-1]
-        elif rng.random() < cas:
-            old = rng.choice(held[-2:])
-            call = Call("cas", None, (old, new))
-            outcome, error = (outcome, None) if old == held[-1] else (Outcome.FAIL, "mismatch")
-        else:
-            call = Call("write", None, new)
-        if call.f != "read" and outcome is Outcome.OK:
-            outcome = Outcome.INFO if rng.random() < lost else outcome
-            held += [new] if outcome is Outcome.OK or rng.random() < 0.5 else []
-        until = None if outcome is Outcome.INFO else end
-        operations.append(Operation(number, client, call, outcome, start, until, result, error))
-    first, old = rng.choice([0, FIRST_FINAL]), rng.choice(held[-4:])
-    for number in range(length, length + 3 * ends_wrong):
-        start = 100 * number + 1000
-        last = Operation(number, first, Call("read"), Outcome.OK, start, start + 10, old)
-        operations.append(replace(last, node="n1" if first else None))
-    return History(sorted(operations, key=lambda it: it.start))
+from tests.unit.check.long_histories import long_history
 
 
 def findings(history):

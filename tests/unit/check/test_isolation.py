@@ -20,15 +20,9 @@ from harness.core.errors import UsageError
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
+from tests.unit.check.steps import step
 
 OUTCOMES = {"!": Outcome.FAIL, "?": Outcome.INFO}
-
-
-def step(text):
-    """``x+1`` appends, ``x=1`` writes, ``x:[1,2]`` and ``x:null`` read."""
-    name = {"+": "append", "=": "w", ":": "r"}[text[1]]
-    value = json.loads(text[2:])
-    return name, text[0], tuple(value) if isinstance(value, list) else value
 
 
 def history(*lines, serial=False):

@@ -14,47 +14,13 @@ from hypothesis import strategies as st
 from harness.checker import parse_model
 from harness.checker.anomalies.losses import last_reads
 from harness.checker.anomalies.writes import endings, losses
-from harness.checker.checks.registry import CHECKERS
-from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
-from harness.core.protocols import Evidence, Limits
+from harness.core.operations import History, Operation
 from harness.core.values import Value
 from harness.core.verdict import Anomaly, CheckResult, Verdict, gravest
 from harness.runs.judge.verdict import ending_of_history
 from tests.evidence import facts
 from tests.fuzz_checker import linearizable
-
-OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
-NODES = ("n1", "n2", "n3")
-
-
-def op(
-    f: str,
-    value: Value,
-    start: int,
-    end: int | None,
-    *,
-    key: str = "k",
-    node: str | None = "n1",
-    outcome: Outcome = OK,
-    final: bool = False,
-) -> Operation:
-    """An operation. ``value`` is the result of reads, and the argument of other calls."""
-    returns = f in ("read", "dequeue", "snapshot")
-    argument = ("a", "b") if f == "snapshot" else None if returns else value
-    process = FIRST_FINAL if final else 1
-    result = value if returns else None
-    return Operation(start, process, Call(f, key, argument), outcome, start, end, result, node=node)
-
-
-def final(f: str, value: Value, node: str = "n1", key: str = "k") -> Operation:
-    """Returns a final read. Its time depends on the node and the key."""
-    start = 1000 + 100 * NODES.index(node) + ord(key[-1])
-    return op(f, value, start, start, key=key, node=node, final=True)
-
-
-def judged(checker: str, *operations: Operation, model: str | None = None) -> CheckResult:
-    history = History(tuple(sorted(operations, key=lambda it: it.start)))
-    return CHECKERS[checker].check(Evidence(history, NODES, model), Limits())
+from tests.unit.check.final_reads import FAIL, INFO, NODES, OK, final, judged, op
 
 
 def counted(anomaly: Anomaly) -> tuple[str, str]:

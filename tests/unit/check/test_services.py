@@ -6,7 +6,7 @@ import random
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
@@ -17,6 +17,7 @@ from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, Verdict
 from tests.fuzz_checker import SUBJECTS, UNIQUE, CallGenerator, judge, random_history
+from tests.properties import ONLY_VIOLATIONS
 from tests.unit.check.make import history, kinds
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
@@ -168,13 +169,14 @@ CHECKED = {
 
 
 @pytest.mark.parametrize("name", CHECKED)
+@ONLY_VIOLATIONS
 @given(seed=st.integers(0, 1 << 32))
 def test_a_linearizable_history_is_valid(name: str, seed: int) -> None:
     subject = CHECKED[name]
     history = drawn(seed, subject)
     result = CHECKERS[name].check(Evidence(history), Limits())
-    if result.verdict is Verdict.INVALID:
-        assert not judge(history, parse_model(subject.model)), result.reason
+    assume(result.verdict is Verdict.INVALID)
+    assert not judge(history, parse_model(subject.model)), result.reason
 
 
 def drawn(seed: int, subject: CallGenerator) -> History:

@@ -6,7 +6,7 @@ import random
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
@@ -14,6 +14,7 @@ from harness.checker.checks.stale_reads import delays
 from harness.core.operations import FIRST_FINAL, History, Outcome
 from tests.fuzz_checker import linearizable
 from tests.fuzz_levels import random_results
+from tests.properties import ONLY_VIOLATIONS
 from tests.unit.check.make import operation
 
 WRITES = operation("write", 1, 0, 5), operation("write", 2, 10, 15), operation("write", 3, 20, 25)
@@ -71,11 +72,12 @@ def test_reads_of_a_key_with_a_lost_write_are_not_stale() -> None:
     assert "stale_read" not in found.figures
 
 
+@ONLY_VIOLATIONS
 @given(st.integers(0, 2**32))
 def test_a_history_with_a_stale_read_is_not_linearizable(seed: int) -> None:
     operations = random_results(random.Random(seed), 7)
-    if delays(operations):
-        assert not linearizable(operations, parse_model("cas-register"))
+    assume(delays(operations))
+    assert not linearizable(operations, parse_model("cas-register"))
 
 
 def test_reads_that_prove_nothing_are_not_stale() -> None:

@@ -11,7 +11,7 @@ from harness.checker.anomalies.healthy_majority import windows
 from harness.core.faults import Proof
 from harness.core.units import SECOND
 from harness.core.values import freeze
-from tests.unit.check.test_availability import NODES, fault
+from tests.unit.check.faults import NODES, fault
 
 
 @pytest.mark.parametrize("proven", [True, False])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,6 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runs.judge.verdict import of_suite
 from harness.runs.plan.config import combinations
-from harness.runs.series.suite import Queue
 from harness.suites.campaign import Combination, Covered, Suite
 
 
@@ -92,15 +90,3 @@ def test_a_wrong_suite_gives_one_line(text: str, tmp_path: Path) -> None:
     path.write_text(text)
     with pytest.raises(UsageError, match=r"harness\.toml: [^\n]+$"):
         list(combinations(path))
-
-
-def test_no_run_starts_that_would_end_after_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
-    now = 0.0
-    monkeypatch.setattr("harness.runs.series.suite.time.monotonic", lambda: now)
-    queue = Queue([1], until=100.0, run_s=60.0, began=0.0)
-    assert queue.has_time()
-    queue.sent, queue.back, now = 1, 1, 40.0
-    assert queue.has_time()  # A run took 40 s, so the next would end at 80 s.
-    queue.sent = 2
-    assert not queue.has_time()  # The next one would end at 120 s.
-    assert replace(queue, until=float("inf")).has_time()

@@ -20,9 +20,8 @@ from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
 from harness.core.units import SECOND
-from harness.core.verdict import IDLE, REMARK, UNJUDGED, CheckResult, Verdict
-from harness.engine import PreparedRun, conduct
-from harness.engine import overload as starvation
+from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.engine import PreparedRun, conduct, overload
 from harness.engine.serves_again import in_hindsight
 from harness.runs.judge.verdict import ending
 from harness.runs.plan import plugins
@@ -36,7 +35,7 @@ REFUSES, ERRS, HANGS = Outcome.FAIL, Outcome.INFO, "hangs"
 
 @pytest.fixture(autouse=True)
 def idle_machine(monkeypatch):
-    monkeypatch.setattr(starvation, "_word", lambda *_: "0")
+    monkeypatch.setattr(overload, "_word", lambda *_: "0")
     # Virtual time does not wait for threads.
     monkeypatch.setattr(asyncio, "to_thread", lambda act, *given: asyncio.sleep(0, act(*given)))
 
@@ -176,7 +175,7 @@ def test_an_allowed_outage_is_named(options):
 
 
 def test_a_starved_machine_is_not_the_fault_of_the_system(monkeypatch):
-    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: 10**6)
     done = run(Store(lambda _, writes, s: writes and s > 5))
     assert (done.outages.word, done.liveness.verdict) == (IDLE, Verdict.UNKNOWN)
 
@@ -190,13 +189,13 @@ def test_a_starved_machine_is_not_the_fault_of_the_system(monkeypatch):
     ],
 )
 def test_a_long_outage_on_a_starved_machine_does_not_pass(monkeypatch, fails, outcome):
-    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: 10**6)
     done = run(Store(fails))
     assert ending(replace(record(done.operations), plan=None), done.results).outcome is outcome
 
 
 def test_a_longer_outage_during_a_fault_does_not_hide_an_unjudged_one(monkeypatch):
-    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: 10**6)
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: 10**6)
     store = Store(lambda _node, _, s: 2 < s < 14 or 16 < s < 32)
     assert UNJUDGED in run(store, "kill", (16, 32), time_limit_s=34).outages.figures
 
@@ -214,7 +213,7 @@ def test_a_cluster_that_is_not_ready_again_needs_a_calm_machine(monkeypatch, tas
                 await asyncio.sleep(timeout_s)
                 raise NodeFailure("no leader")
 
-    monkeypatch.setattr(starvation, "_runnable_tasks", lambda: tasks)
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: tasks)
     assert run(Unready(), time_limit_s=2).liveness.verdict is verdict
 
 
@@ -298,3 +297,26 @@ def test_a_backlog_is_no_loss_while_it_shrinks(workload, promise, most, limit_s,
     done = run(Backlog(most), time_limit_s=5, **options)
     evidence = Evidence(History(done.operations), NODES, model="cas-register")
     assert plugins.checker(promise).check(evidence, Limits()).verdict is verdict
+
+
+class Lagging(Store):
+    """The final reads get none of the data."""
+
+    def apply(self, node, call):
+        return None if asyncio.get_running_loop().time() > 23 else super().apply(node, call)
+
+
+@pytest.mark.parametrize(
+    ("store", "tasks", "counts"),
+    [(Lagging, 0, True), (Lagging, 10**6, False), (Store, 10**6, True)],
+)
+def test_late_data_is_not_lost_if_the_wait_for_it_was_starved(monkeypatch, store, tasks, counts):
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: tasks)
+    done = run(store(), promise="eventual")
+    assert overload.was_overloaded(done) is bool(tasks)
+    lost, stale = (Anomaly(kind, "", at_ns=SECOND) for kind in ("lost write", "stale read"))
+    found = CheckResult("check", Verdict.INVALID, "", (lost,))
+    judged = overload.unless_unfinished(found, done.results)
+    assert judged.verdict is (Verdict.INVALID if counts else Verdict.UNKNOWN)
+    judged = overload.unless_unfinished(replace(found, anomalies=(lost, stale)), done.results)
+    assert judged.verdict is Verdict.INVALID and stale in judged.anomalies

@@ -12,8 +12,8 @@ from harness.engine.clients import ReadAfterWrite
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.outdated_reads import outdated_reads
 from harness.engine.routes import ABORTS, Route
+from tests.unit.engine.answering_nodes import NODES, REFUSED, Nodes, asked
 from tests.unit.engine.parts import NO_CLUSTER, ScriptedClient
-from tests.unit.engine.test_final_reads import NODES, REFUSED, Nodes, asked
 
 APPEND = Call("txn", None, (("append", 1, 7),))
 

@@ -19,6 +19,7 @@ from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.fuzz_reader import compare, random_file
 from tests.toolchain import need_native
+from tests.unit.histories.inputs import Trickle
 
 need_native()
 
@@ -134,17 +135,6 @@ def test_a_short_history_works_with_pickle_and_asdict(tmp_path, text):
     recorded = read_history(path)
     assert pickle.loads(pickle.dumps(recorded)) == recorded
     assert asdict(recorded.history) == asdict(read_in_python(text.encode(), path).history)
-
-
-class Trickle(io.BytesIO):
-    """A file that returns only a few bytes at a time."""
-
-    def __init__(self, content, most):
-        super().__init__(content)
-        self.most = most
-
-    def read(self, size=-1):
-        return super().read(self.most)
 
 
 @pytest.mark.parametrize(

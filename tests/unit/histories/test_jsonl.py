@@ -15,8 +15,8 @@ from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.reading import Recorded
 from tests.evidence import warned
 from tests.pairing import pair
+from tests.unit.histories.inputs import HEADER
 
-HEADER = '{"format":"quorum-harness-history","version":1,"model":"register","nodes":["n1"]}'
 CALL = '{"index":0,"type":"invoke","process":3,"time":10,"f":"write","key":"k","value":5}'
 END = '{"index":1,"type":"ok","of":0,"process":3,"time":20,"f":"write"}'
 

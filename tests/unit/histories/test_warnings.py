@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.histories.formats import read_history
-from tests.unit.histories.test_jsonl import HEADER
+from tests.unit.histories.inputs import HEADER
 from tests.unit.reports import golden
 
 CALL = '{"process": 0, "type": "invoke", "f": "read"}'

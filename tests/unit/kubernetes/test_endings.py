@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.runtime.kubernetes.endings import reason_in
-from tests.unit.kubernetes.test_statefulset import member
+from tests.unit.kubernetes.members import member
 
 ENDED = {"terminated": {"reason": "OOMKilled", "exitCode": 137, "startedAt": "2025-01-02"}}
 

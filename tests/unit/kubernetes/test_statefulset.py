@@ -15,10 +15,11 @@ from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runtime.kubernetes import KubernetesRuntime
 from harness.runtime.kubernetes.kubectl import Kubectl, KubectlFailure
-from harness.runtime.kubernetes.members import Member, StatefulSet
+from harness.runtime.kubernetes.members import StatefulSet
 from harness.runtime.kubernetes.servers import back_off_s
 from harness.runtime.kubernetes.statefulset import statefulset_in
 from harness.runtime.kubernetes.without_agents import PlainCluster
+from tests.unit.kubernetes.members import member
 
 
 def test_an_error_of_kubectl_is_one_line_with_the_words_of_the_server() -> None:
@@ -48,17 +49,6 @@ def test_the_ways_to_name_a_statefulset(option: str, name: str | None) -> None:
 def test_other_names_are_refused(option: str) -> None:
     with pytest.raises(UsageError, match="statefulset/NAME"):
         KubernetesRuntime().use(RunSpec(kubernetes=option))
-
-
-def member(state: dict[str, Any], **spec: Any) -> Member:
-    return Member(
-        {
-            "metadata": {"name": "db-0", "labels": {"controller-revision-hash": "1"}},
-            "spec": {"containers": [{"name": "db"}], **spec},
-            "status": {"containerStatuses": [{"name": "db", "state": state}]},
-        },
-        "db",
-    )
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("10s", 10), ("1m20s", 80), ("5m0s", 300)])

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.errors import EnvironmentFailure, NodeFailure
-from harness.core.faults import FaultSpec
-from harness.core.protocols import Fault, FaultContext
+from harness.core.errors import NodeFailure
+from harness.core.protocols import FaultContext
 from harness.nemesis.disk import DAMAGES, Disk
-from harness.nemesis.membership import ALONE, Membership
+from harness.nemesis.membership import ALONE
 from harness.target.adapters.raft import RaftTarget
 from tests.fakes import FakeCluster, FakeTarget, context, run
-from tests.unit.nemesis.test_membership import NODES, identities, in_a_cluster, target_of
+from tests.unit.nemesis.clusters import NODES, identities, in_a_cluster, target_of
+from tests.unit.nemesis.refusals import fault, is_refused
 
 
 @pytest.fixture(autouse=True)
@@ -23,22 +23,6 @@ def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.nemesis.selectors.LEADER_WAIT_S", 0.5)
     monkeypatch.setattr("harness.nemesis.membership.BEGIN_LIMIT_S", 1.0)
     monkeypatch.setattr("harness.nemesis.membership.UNDO_LIMIT_S", 1.0)
-
-
-def fault(how: str, *order: str, who: str = "one") -> Fault:
-    nemesis = Disk() if how in DAMAGES else Membership()
-    return nemesis.fault(FaultSpec(nemesis.name, {"how": how, "who": who, "order": order}))
-
-
-async def is_refused(fault: Fault, where: FaultContext) -> bool:
-    """Whether a fault does not begin, and restarts no server."""
-    state = where.cluster.processes.state
-    before = [await state(node) for node in where.cluster.nodes]
-    try:
-        await fault.begin(replace(where, id="X1"))
-    except EnvironmentFailure:
-        return before == [await state(node) for node in where.cluster.nodes]
-    return False
 
 
 async def refuse(*_: object) -> None:

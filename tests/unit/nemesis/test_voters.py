@@ -9,8 +9,8 @@ import pytest
 from harness.core.errors import EnvironmentFailure
 from harness.nemesis.majority import UnreplicatedFault, UnsyncedFault
 from tests.fakes import context, run
-from tests.unit.nemesis.test_intact import fault, is_refused
-from tests.unit.nemesis.test_operators import NODES, Model
+from tests.unit.nemesis.operator_model import NODES, Model
+from tests.unit.nemesis.refusals import fault, is_refused
 
 
 def real(voters=NODES, **mishaps):

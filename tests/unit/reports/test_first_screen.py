@@ -92,7 +92,8 @@ def test_the_first_screen_has_the_one_command_that_helps_most():
     unclear = replace(unclear, ending=replace(unclear.ending, cause=None))
     assert next_step(unclear).startswith("harness explain ")
     explained = replace(unclear, explanation=explanations.flat().explanation)
-    for record in (explained, with_plan(unclear, runtime="docker"), records.stale_read()):
+    real = with_plan(unclear, runtime="docker", simulated=False)
+    for record in (explained, real, records.stale_read()):
         assert next_step(record).startswith("harness shrink ")
     assert next_step(with_plan(explained, shrunk_from="runs/1")).startswith("harness replay ")
     assert next_step(records.valid()).endswith("--test-count 20")

@@ -11,7 +11,7 @@ from harness.core.plan import Plan, RunSpec
 from harness.core.settings import Settings
 from harness.runs.judge.remarks import remarks
 from tests.unit.check.make import FAIL, history, record
-from tests.unit.runs.test_runs_of_transactions import txn
+from tests.unit.runs.transactions import txn
 
 UPDATES = [txn(("r", 1, None), ("append", 1, value), start=2 * value) for value in (1, 2)]
 LOST_UPDATE = [*UPDATES, txn(("r", 1, (1, 2)), start=9)]

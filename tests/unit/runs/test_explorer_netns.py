@@ -96,7 +96,7 @@ def test_each_level_is_held_to_its_own_promise():
 def suite(client, monkeypatch, capsys):
     """Runs a suite on a false clock. ``outcome`` decides how each run ends."""
     now = [0.0]
-    monkeypatch.setattr("time.monotonic", lambda: now[0])
+    monkeypatch.setattr("time.time", lambda: now[0])
 
     def run(outcome, *more):
         specs, began = [], now[0]
@@ -112,7 +112,16 @@ def suite(client, monkeypatch, capsys):
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
 
         monkeypatch.setattr(SuiteJob, "__call__", job)
-        code = main(["suite", "--budget=10m", f"--server={CLUSTER}", f"--client={client()}", *more])
+        code = main(
+            [
+                "suite",
+                "--budget=10m",
+                "--jobs=1",
+                f"--server={CLUSTER}",
+                f"--client={client()}",
+                *more,
+            ]
+        )
         assert now[0] - began <= 600
         return code, specs, capsys.readouterr().out
 
@@ -159,3 +168,8 @@ def test_most_runs_need_a_verdict(suite):
     assert suite(lambda it: 0 if it.nemeses else 4)[0] == 0
     code, _, text = suite(lambda it: 4 if it.nemeses else 0)
     assert code == 4 and "The suite is inconclusive" in text and "kill (1)" in text
+
+
+def test_no_listed_run_starts_that_would_end_after_the_budget(suite):
+    _, specs, text = suite(lambda _: 0, "--seeds=100")
+    assert len(specs) == 600 // (specs[0].time_limit_s + 20) and "--resume" in text

@@ -9,7 +9,7 @@ import pytest
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.live_transactions import LiveTransactions
 from harness.checker.transactions import analysis
-from harness.core.operations import FIRST_FINAL, Call, Complete, Completion, Invoke, Outcome
+from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
@@ -17,13 +17,8 @@ from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.system import System
 from harness.runs.search.swarm import swarm
 from harness.runs.series.seeded_bugs import MIXES, cells
-from tests.unit.check.make import FAIL, OK, history, operation, record
-
-
-def txn(*steps, outcome=OK, final=False, start=0, **rest):
-    made = operation("txn", steps, start, start + 1, outcome, **rest)
-    return replace(made, result=steps if outcome is OK else None, process=FIRST_FINAL * final)
-
+from tests.unit.check.make import FAIL, history, record
+from tests.unit.runs.transactions import txn
 
 IDLE = [txn(("r", 99, None))] * 89
 MORE = [txn(("append", 0, it)) for it in range(2, 92)]

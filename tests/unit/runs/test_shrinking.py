@@ -164,7 +164,7 @@ def test_a_run_as_a_script_and_back() -> None:
 
 
 def test_on_real_nodes_the_calls_of_the_proof_are_tried_first() -> None:
-    whole, tried = replace(plan(0, 40), runtime="netns"), list[Plan]()
+    whole, tried = replace(plan(0, 40), runtime="netns", simulated=False), list[Plan]()
     assert whole.script
     first = Failure(whole, 8 * SECOND, whole.script, proof=frozenset({20, 31, 32}))
     assert shrink(first, tried.append) is first

@@ -29,7 +29,7 @@ def draw(request):
         specs = [replace(system.spec, seed=seed) for seed in range(40)]
         if request.param == "swarm":
             return [with_enough_nodes(swarm(spec, system), spec.nodes) for spec in specs]
-        return [next(iter(GuidedSearch(spec, 1, system))) for spec in specs]
+        return [GuidedSearch(spec, 1, system).next() for spec in specs]
 
     return specs_for
 

@@ -18,7 +18,7 @@ from harness.store import load_run
 from harness.store.results import FILE, Results
 from harness.suites.campaign import Combination
 from harness.traces.reader import TraceDamage, read_trace
-from tests.unit.store.test_run import run_folder
+from tests.unit.store.folders import run_folder
 
 ONE_LINE = r"^[^\n]*: version 9 is newer than this harness reads \(up to \d\)\. Update the harness$"
 FILES = ("plan.json", "meta.json", "history.jsonl", "faults.jsonl", "samples.jsonl", "verdict.json")

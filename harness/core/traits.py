@@ -1,0 +1,198 @@
+"""The optional members of plug-ins, with their types and defaults.
+
+A plug-in defines only the members that it needs, and does not have to inherit from these classes.
+The harness reads a member like this: ``WorkloadTraits.of(workload).in_step``. An ability that has
+no default is a protocol instead, such as :class:`~harness.core.protocols.HasLeader`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from types import EllipsisType
+from typing import Any, Protocol, Self
+
+from harness.core.application import Application
+from harness.core.cluster import Cluster, Place, ServerSpec
+from harness.core.findings import Finding
+from harness.core.operations import Call, Completion, Function, Operation
+from harness.core.protocols import Containers, Target
+from harness.core.settings import Settings
+
+
+class _Traits:
+    @classmethod
+    def of(cls, plugin: object) -> Self:
+        """The traits that an object or a class has now, and the defaults of the others."""
+        traits = cls()
+        for name in vars(cls):
+            if name[0] != "_" and hasattr(plugin, name):
+                setattr(traits, name, getattr(plugin, name))
+        return traits
+
+
+class WorkloadTraits(_Traits):
+    """The optional members of a workload."""
+
+    optional: frozenset[str] = frozenset()
+    """The functions that the workload leaves out if the clients lack them."""
+    defines: Sequence[Function] = ()
+    """The functions that are not built in."""
+    probe: Call | EllipsisType | None = ...
+    """A harmless call that shows whether a node serves.
+
+    The default is the first read in ``defines`` without an argument. With None, the target chooses.
+    """
+    strong_faults: tuple[str, ...] = ()
+    """The nemeses that ``--nemesis all`` uses more often on real nodes."""
+    in_step = False
+    """Whether all threads call at the same moments."""
+    catch_up: CatchUp | None = None
+    """Chooses the final reads instead of ``final``."""
+    application: Application | None = None
+    """The user's own operations, if the workload calls them."""
+    last_writes: Callable[[], Iterator[Call]] | None = None
+    """Takes a key away from the client threads. Returns any number of writes of this key.
+
+    A workload needs it if a write can hide the loss of another one.
+    """
+
+    def leave_keys(self) -> None:
+        """Continues with new keys, because further writes could hide a loss."""
+
+
+class NemesisTraits(_Traits):
+    """The optional members of a nemesis."""
+
+    colour = "other"
+    """The colour of its faults in the report, a name in ``reports/palette.py``."""
+    also_needs: tuple[str, ...] = ()
+    """What the runtime must be able to do besides ``capability``."""
+    by_name_on_real_nodes = False
+    """Whether ``--nemesis all`` includes the nemesis only in a simulation."""
+    least_nodes = 1
+    """The smallest number of nodes for which the nemesis works. A variant may need more."""
+    weight = 1
+    """How many runs ``--guided`` gives this nemesis, compared with others.
+
+    It is higher if the faults can take many different courses.
+    """
+    stories: Mapping[str, Any] = {}
+    """The variants that are a classic scenario, each with its ``planner.Story``."""
+    alone = False
+    """Whether its faults share a period with others only if the load is too short."""
+    needs_traffic = False
+    """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
+
+    def unfit_variant(self, target: Target, variant: str | None) -> str | None:
+        """Why a variant does not work with a target. None if it works."""
+
+    def fit_variants(self, target: Target) -> None:
+        """Lets later plans choose only among the variants that suit a target."""
+
+
+class TargetTraits(_Traits):
+    """The optional members of a target."""
+
+    library = ""
+    """The Python module that the client needs, if any."""
+    package = ""
+    """The name with which pip installs ``library``, if it differs."""
+    takes_isolation = False
+    """Whether the client learns the level that ``--isolation`` asks for."""
+    short_keys = False
+    """Whether transactions should have periods in which they meet mostly on new keys."""
+    inherits_environment = False
+    """Whether servers in network namespaces inherit environment variables from the harness."""
+    operator_actions: Operator | None = None
+    """Changes members and leaders, unless the target implements these protocols itself."""
+    upgraded_server: Callable[[Place], ServerSpec] | None = None
+    """Gives the command that starts a node in another version of the server."""
+    client_settings: Callable[[Cluster], Awaitable[Settings]] | None = None
+    """Asks the client or the system for settings. The caller handles time-outs and exceptions."""
+
+    def reseed(self, seed: int) -> None:
+        """Gives later clients another seed, because runs can share a set-up."""
+
+
+class RuntimeTraits(_Traits):
+    """The optional members of a runtime."""
+
+    def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:  # noqa: ARG002
+        """Why disk faults are not possible in the user's containers. None if they are.
+
+        ``wanted`` has the nodes that the user chose, if any.
+
+        Raises:
+            UsageError: a folder that the user named cannot be used.
+        """
+        return "disk faults are not possible on other machines"
+
+
+class ClusterTraits(_Traits):
+    """The optional members of the clusters that a runtime makes."""
+
+    watches: Callable[[], Iterable[Coroutine[Any, Any, None]]] | None = None
+    """Gives coroutines that never return. One raises EnvironmentFailure when control is lost."""
+
+    def wall_offset_ns(self, node: str) -> int:  # noqa: ARG002
+        """How far the wall clock of the node's machine is ahead of the harness's now."""
+        return 0
+
+
+class ClientTraits(_Traits):
+    """The optional members of the clients that a target makes."""
+
+    async def await_started(self) -> None:
+        """Waits until the client can send at once, so that its start is not part of a call."""
+
+
+class CheckerTraits(_Traits):
+    """The optional members of a check."""
+
+    description = ""
+    """What the check expects of the system, for reports."""
+    findings: Iterable[Finding] = ()
+    """The kinds of violations that it reports."""
+
+
+class CatchUp(Protocol):
+    """Chooses final reads that depend on earlier answers, such as the pages of a log."""
+
+    def begin(self, operations: Iterable[Operation]) -> None:
+        """Gets the operations of the load."""
+
+    def missing(self) -> Sequence[tuple[str, Call]]:
+        """The next calls, each with its node. Empty if everything was read."""
+
+    def answered(self, node: str, call: Call, done: Completion) -> bool:
+        """Gets the end of a call. Returns whether it has brought the end nearer."""
+
+
+class Operator(Protocol):
+    """Carries out actions on a system whose rules the harness does not know.
+
+    So a refused action is never a violation, and no node loses its data while it is a member.
+
+    Attributes:
+        named: the actions that only ``--nemesis action`` calls.
+        rejoins_empty: whether a removed node returns with an empty disk.
+    """
+
+    named: tuple[str, ...]
+    rejoins_empty: bool
+
+    def lacks(self, *actions: str) -> str | None:
+        """Why these actions cannot be called, and what to do. None if they can."""
+
+    def rejoining(self, place: Place) -> ServerSpec:
+        """The command of a node that returns with an empty disk. It may contain ``{command}``."""
+
+    async def unfinished(self, action: str) -> str:
+        """Waits for the calls of an action. Describes one that exceeded its time limit, if any."""
+
+    async def act(self, cluster: Cluster, action: str, node: str, timeout_s: float) -> object:
+        """Calls an action without arguments at a node, and returns its result.
+
+        Raises:
+            NodeFailure: the action did not report its success in time.
+        """

@@ -1,0 +1,69 @@
+"""Ends a run of a series when the budget ends, or when the series is stopped."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+import time
+from math import inf
+from typing import TYPE_CHECKING
+
+from harness.core.events import LOAD, PhaseBegan, RunEvent
+from harness.core.protocols import Limits
+from harness.engine.conduct import Load
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
+
+AFTER_LOAD_S = 3.0
+"""A load that is late ends this long before the budget, so that the run still gets its verdict."""
+CHECKS_S = 2.0
+"""The least time for the checks, even after the end of the budget."""
+
+
+class Deadline(threading.Event):
+    """Is set at the time ``until``, or by any message from ``parent``. The run is still checked.
+
+    Attributes:
+        phase: the phase in which the run was cut short. Otherwise its current phase.
+    """
+
+    def __init__(self, until: float = inf, parent: Connection | None = None) -> None:
+        super().__init__()
+        self._until, self._parent = until, parent
+        self._has_cut_load = False
+        self.phase = "set-up"
+
+    def is_set(self) -> bool:
+        return self.is_over() or bool(self._parent and self._parent.poll())
+
+    def is_over(self) -> bool:
+        """Whether the budget has ended."""
+        return time.time() >= self._until
+
+    def has_cut(self) -> bool:
+        """Whether the run may have had less time than it needed."""
+        return self._has_cut_load or self.is_over()
+
+    def observe(self, event: RunEvent) -> None:
+        """Follows the phases of the run."""
+        if isinstance(event, PhaseBegan) and not self.has_cut():
+            self.phase = event.phase
+
+    def on_load(self, load: Load) -> None:
+        """Sends this process's id to the parent, and sets the latest end of the load."""
+
+        def end() -> None:
+            self._has_cut_load = self.phase in LOAD
+            if self._has_cut_load:
+                load.end()
+
+        if self._parent:
+            self._parent.send(os.getpid())
+        if self._until < inf:
+            asyncio.get_running_loop().call_later(self._until - AFTER_LOAD_S - time.time(), end)
+
+    def limits(self) -> Limits:
+        """The limits of checks that begin now."""
+        return Limits(until=time.perf_counter() + max(CHECKS_S, self._until - time.time()))

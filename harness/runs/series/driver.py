@@ -1,0 +1,104 @@
+"""The loop behind every series: a strategy chooses the runs, and an executor makes them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from math import inf
+from typing import Protocol
+
+from harness.core.plan import RunSpec
+from harness.suites.campaign import RunSummary
+
+POLL_S = 0.25
+"""How long an executor waits for a result, before it is asked for room again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Budget:
+    """The end of a series, in seconds since the epoch, because other machines must know it too."""
+
+    until: float = inf
+
+    def left_s(self) -> float:
+        """The remaining time. It is negative after the end."""
+        return self.until - time.time()
+
+    def part(self, share: float) -> Budget:
+        """A budget with this share of the remaining time."""
+        return Budget(time.time() + share * self.left_s())
+
+
+UNLIMITED = Budget()
+
+
+class Strategy(Protocol):
+    """Chooses runs, and receives their results."""
+
+    def next(self) -> RunSpec | None:
+        """The next run. None means that there is none, at least until another run has ended."""
+
+    def learn(self, run: RunSummary) -> bool | None:
+        """Receives a result. Returns True to end the series at once."""
+
+
+class Listed:
+    """A strategy that takes its runs from a list or a generator."""
+
+    def __init__(self, specs: Iterable[RunSpec | None]) -> None:
+        self._specs = iter(specs)
+
+    def next(self) -> RunSpec | None:
+        return next(self._specs, None)
+
+    def learn(self, run: RunSummary) -> bool | None:
+        """A subclass can use the result."""
+
+
+class Executor(Protocol):
+    """Makes runs. Its length is the number of runs whose results it still owes."""
+
+    def __len__(self) -> int: ...
+
+    def has_room(self) -> bool:
+        """Whether it takes another run now. An empty executor always does."""
+
+    def submit(self, spec: RunSpec) -> None:
+        """Adds a run."""
+
+    def ended(self) -> Iterable[RunSummary]:
+        """Waits for results. It may return without any."""
+
+    def close(self) -> Sequence[RunSummary]:
+        """Stops all runs. Returns the results of those that had to remove their nodes first."""
+
+
+def run_series(strategy: Strategy, executor: Executor, budget: Budget = UNLIMITED) -> None:
+    """Makes runs until the strategy has no more, or the budget ends. Closes the executor.
+
+    Raises:
+        KeyboardInterrupt: the user interrupted the series.
+    """
+    is_enough = False
+    try:
+        while budget.left_s() > 0:
+            while executor.has_room() and (spec := strategy.next()) is not None:
+                executor.submit(spec)
+            if not len(executor):
+                return
+            for run in executor.ended():
+                is_enough = _deliver(run, strategy)
+                if run.interrupted:
+                    raise KeyboardInterrupt
+                if is_enough:
+                    return
+    finally:
+        for run in executor.close():
+            if not is_enough:
+                _deliver(run, strategy)
+
+
+def _deliver(run: RunSummary, strategy: Strategy) -> bool:
+    """An interrupted run counts only if it has left a folder, which the user must hear of."""
+    return bool((run.folder or not run.interrupted) and strategy.learn(run))

@@ -1,0 +1,120 @@
+"""Measures how many runs on real nodes this machine carries.
+
+The whole load of the machine is charged to the runs whose clients are at work. So set-ups, checks
+and other programs all make the estimate more careful.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from math import exp, inf
+from pathlib import Path
+
+from harness.engine.overload import blocked_ns
+
+PROCESSORS, BLOCKED, MEMORY = 0.95, 0.6, 0.6
+"""The targets: the busy share of the processors, the share of the time in which tasks wait for the
+disk or for memory, and the used share of the memory that was free at first."""
+SHORTEST_S = 0.2
+"""The kernel's counters are too coarse for a shorter period."""
+SMOOTHING_S = 1.5
+"""The time constant of the averages."""
+BACK_OFF = 0.75
+"""Each run that has lost its verdict in an overload multiplies the targets by this factor.
+
+Other overloads need none, because no run is added until the load is below the targets again.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """The counters of the machine at one moment.
+
+    Attributes:
+        used_s: for each resource, a counter that grows by 1 per second at the resource's target.
+    """
+
+    at_s: float
+    used_s: Sequence[float]
+    free_bytes: float
+
+
+def usage(root: Path = Path("/")) -> Usage | None:
+    """Reads the counters. None on a system without Linux's ``/proc``."""
+    try:
+        rows = _table(root / "proc/stat")
+        free = [1024 * int(_table(root / "proc/meminfo")["MemAvailable:"][0])]
+    except (OSError, KeyError):
+        return None
+    now, cores = time.monotonic(), [f"cpu{core}" for core in os.sched_getaffinity(0)]
+    # The kernel measures idle time exactly, but only samples the busy time.
+    idle = [int(rows[core][3]) + int(rows[core][4]) for core in cores if core in rows] or [0]
+    busy_s = [now - sum(idle) / len(idle) / os.sysconf("SC_CLK_TCK")]
+    for group in _groups(root):  # The limits of a container, in cgroups of version 2 and 1.
+        with suppress(OSError, ValueError):
+            quota, period = map(int, (group / "cpu.max").read_text().split())
+            busy_s.append(int(_table(group / "cpu.stat")["usage_usec"][0]) / 1e6 * period / quota)
+        with suppress(OSError, ValueError):
+            names = "cpu.cfs_quota_us", "cpu.cfs_period_us", "cpuacct.usage"
+            quota, period, used_ns = (int((group / name).read_text()) for name in names)
+            busy_s.append(used_ns / 1e9 * period / quota if quota > 0 else 0)
+        for limit, used in (("memory.max", "anon"), ("memory.limit_in_bytes", "total_rss")):
+            with suppress(OSError, ValueError, KeyError):
+                most = int((group / limit).read_text())
+                free.append(most - int(_table(group / "memory.stat")[used][0]))
+    used_s = [blocked_ns() / 1e9 / BLOCKED, *(seconds / PROCESSORS for seconds in busy_s)]
+    return Usage(now, used_s, min(free))
+
+
+def _table(path: Path) -> dict[str, list[str]]:
+    return {words[0]: words[1:] for words in map(str.split, path.read_text().splitlines()) if words}
+
+
+def _groups(root: Path) -> Iterator[Path]:
+    """The folders of this process's cgroups, and of their parents."""
+    with suppress(OSError):
+        for line in (root / "proc/self/cgroup").read_text().splitlines():
+            _, controllers, path = line.split(":", 2)
+            if {"", "cpu", "memory"} & {*controllers.split(",")}:
+                for group in (own := Path(path.lstrip("/")), *own.parents):
+                    yield root / "sys/fs/cgroup" / controllers / group
+
+
+@dataclass(slots=True)
+class Headroom:
+    """Averages of the machine's load, and of the number of runs that cause it."""
+
+    measure: Callable[[], Usage | None] = usage
+    _first: Usage | None = field(init=False)
+    _last: Usage | None = field(init=False)
+    _load: float = 0.0
+    _runs: float = 0.0
+    _target: float = 1.0
+
+    def __post_init__(self) -> None:
+        self._first = self._last = self.measure()
+
+    def runs_that_fit(self, loading: int) -> int:
+        """How many runs may take place, if the clients of ``loading`` runs have begun.
+
+        The number grows step by step, because each step shows the cost of runs only after a while.
+        """
+        first, last, now = self._first, self._last, self.measure()
+        if not (first and last and now):
+            return 1
+        if (passed_s := now.at_s - last.at_s) >= SHORTEST_S:
+            used_s = max(new - old for new, old in zip(now.used_s, last.used_s, strict=False))
+            memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
+            weight, self._last = 1 - exp(-passed_s / SMOOTHING_S), now
+            self._load += weight * (max(used_s / passed_s, memory) - self._load)
+            self._runs += weight * (loading - self._runs)
+        fitting = self._runs * self._target / self._load if self._load > 0 else inf
+        return max(1, int(min(fitting, 2 * self._runs + 1)))
+
+    def learn(self, *, overloaded: bool) -> None:
+        """Lowers the targets after an overload. Runs without one slowly restore them."""
+        self._target = self._target * BACK_OFF if overloaded else min(1.0, self._target + 0.02)

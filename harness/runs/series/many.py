@@ -1,0 +1,114 @@
+"""The series of ``harness run``: with ``--test-count``, ``--swarm`` or ``--guided``."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness import reports
+from harness.core.plan import VM, RunSpec
+from harness.core.processors import cores
+from harness.core.run import RunRecord
+from harness.core.verdict import ExitCode
+from harness.engine import PreparedRun
+from harness.runs.execute import completed, run_once, run_quietly
+from harness.runs.judge.cause import with_cause
+from harness.runs.judge.descriptions import described
+from harness.runs.judge.verdict import of_seeds, that_count_in_a_search
+from harness.runs.plan.prepare import prepare
+from harness.runs.series.driver import Strategy, run_series
+from harness.runs.series.job import Job, KeptJob
+from harness.runs.series.side_by_side import on_real_nodes
+from harness.runs.series.worker_pool import on_all_cores
+from harness.store import load_run
+from harness.store.run import point_to_latest
+from harness.suites.campaign import RunSummary
+
+FAILED = (ExitCode.VIOLATION, ExitCode.INTERNAL)
+"""The exit codes of runs that failed."""
+
+KEPT = 10
+"""The maximum number of failed simulated runs that are repeated to create their folders.
+
+For other failed runs, only the command that repeats them is printed.
+"""
+
+
+@dataclass(slots=True)
+class Many:
+    """Collects the runs of a strategy. A violation ends them, unless ``keep_going`` is set.
+
+    Attributes:
+        show: is called for each run that has ended.
+        kept: the runs that have a folder.
+        unrepeatable: seeds whose second run differed from the first: a bug in the harness.
+    """
+
+    strategy: Strategy
+    guided: bool
+    show: Callable[[RunSummary], None]
+    runs: list[RunSummary] = field(default_factory=list)
+    kept: dict[RunSpec, RunRecord] = field(default_factory=dict)
+    unrepeatable: list[int] = field(default_factory=list)
+    interrupted: bool = False
+    wall_s: float = 0.0
+
+    def next(self) -> RunSpec | None:
+        return self.strategy.next()
+
+    def learn(self, run: RunSummary) -> bool:
+        self.strategy.learn(run)
+        self.runs.append(replace(run, coverage=None, output=""))  # to save memory
+        if run.folder:
+            record = load_run(run.folder)
+            self.kept[run.spec] = replace(record, results=described(record.results))
+        self.show(run)
+        return run.exit_code is ExitCode.VIOLATION and not run.spec.keep_going
+
+    def run(self, first: PreparedRun, out: Path, jobs: int, say: Callable[[str], None]) -> None:
+        """Makes the runs, which are like ``first``. Simulated ones leave no folder."""
+        began, spec = time.perf_counter(), first.plan.spec
+        try:
+            if first.simulated:
+                with TemporaryDirectory(prefix="harness-") as scratch:
+                    run_series(self, on_all_cores(Job(Path(scratch), states=self.guided), jobs))
+            else:
+                job = KeptJob(out, yes=spec.yes, states=self.guided)
+                jobs = jobs or (cores() if first.plan.runtime == VM else 0)
+                run_series(self, on_real_nodes([spec], job, jobs, say, ordered=True))
+        finally:
+            self.wall_s = time.perf_counter() - began
+            if self.runs and self.runs[-1].folder:  # A later run may have begun, and was stopped.
+                point_to_latest(out, self.runs[-1].folder)
+
+    def repeat_failed(self, out: Path, explain: Callable[[RunRecord], RunRecord]) -> None:
+        """Repeats failed simulations for their folders. Only the first is shown on the console."""
+        for failed in self.failed[:KEPT]:
+            run = prepare(failed.spec)
+            if self.kept:
+                record = with_cause(run_quietly(run, out), store=True)
+                reports.write_if_possible(record)
+            else:
+                record = run_once(run, out, explain)
+            self.kept[failed.spec] = completed(record)
+            if record.digest != failed.digest:
+                self.unrepeatable.append(failed.spec.seed)
+
+    @property
+    def failed(self) -> list[RunSummary]:
+        """Runs that found a violation, or a bug in the harness."""
+        return [run for run in self.runs if run.exit_code in FAILED]
+
+    @property
+    def deciding(self) -> Sequence[RunSummary]:
+        """The runs that decide the exit code."""
+        return that_count_in_a_search(self.runs) if self.guided else self.runs
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The worst exit code of all runs."""
+        again = bool(self.unrepeatable)
+        return of_seeds(self.deciding, unrepeatable=again, interrupted=self.interrupted)

@@ -1,0 +1,180 @@
+"""Makes several runs on real nodes at a time, each in a process of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import FIRST_COMPLETED, wait
+from dataclasses import dataclass, field, replace
+from multiprocessing import Pipe
+from multiprocessing.connection import Connection
+from operator import attrgetter
+
+from harness.core.plan import VM, RunSpec
+from harness.core.processors import cores
+from harness.core.verdict import ExitCode
+from harness.runs.plan.system import System
+from harness.runs.series.driver import POLL_S, Executor
+from harness.runs.series.headroom import Headroom
+from harness.runs.series.job import Job
+from harness.runs.series.sharing import shared_by_options, written_outside
+from harness.runs.series.worker_pool import InProcess, Started, Workers, result_of
+from harness.suites.campaign import RunSummary
+
+MOST_PER_CORE = 4
+"""Runs that are idle now may all need a processor at once, for example to restart their servers."""
+CLEAN_UP_S = 120.0
+
+_system = attrgetter(
+    *("target", "runtime", "server", "upgrade", "rejoin", "compose", "containers", "names"),
+    *("client", "sql", "plugins", "host_network", "is_remote"),
+)
+
+
+def on_real_nodes(
+    specs: Sequence[RunSpec], job: Job, jobs: int, say: Callable[[str], None], *, ordered: bool
+) -> Executor:
+    """The executor for runs of the same systems as ``specs``. ``jobs`` is 0 if it may choose."""
+    if jobs == 1:
+        return InProcess(job)
+    executor = SideBySide(job, jobs, say, ordered)
+    return InProcess(job) if all(map(executor.is_shared, specs)) else executor
+
+
+@dataclass(slots=True, eq=False)
+class _Run:
+    """A run that waits, takes place or has ended.
+
+    Attributes:
+        before: the result of an attempt beside other runs. The run is then repeated alone.
+        pipe: both ends. The worker sends its id when the load begins. Any message to it stops it.
+    """
+
+    spec: RunSpec
+    before: RunSummary | None = None
+    future: Started | None = None
+    result: RunSummary | None = None
+    pipe: tuple[Connection, Connection] = field(default_factory=Pipe)
+    has_load: bool = False
+    was_alone: bool = True
+
+
+@dataclass
+class SideBySide:
+    """An executor that begins with one run, and adds runs while the machine has room.
+
+    No run starts until the first run of a system has begun its load. By then images are built and
+    programs are downloaded, and the servers show which files they write.
+
+    Attributes:
+        jobs: a fixed number of runs at a time, or 0.
+        ordered: whether results come in the order of the runs, and not as soon as possible.
+    """
+
+    job: Job
+    jobs: int
+    say: Callable[[str], None]
+    ordered: bool
+    headroom: Headroom = field(default_factory=Headroom)
+    _workers: Workers | None = None
+    _runs: list[_Run] = field(default_factory=list)
+    _shared: dict[object, str] = field(default_factory=dict)
+    _started: dict[object, set[int]] = field(default_factory=dict)
+    """For each system, the numbers of nodes with which a load has begun."""
+
+    def __len__(self) -> int:
+        return len(self._runs)
+
+    def is_shared(self, spec: RunSpec) -> bool:
+        """Whether the runs of this system could share something."""
+        if _system(spec) not in self._shared:
+            self._note(spec, shared_by_options(spec, System(spec).picked.runtime.name))
+        return bool(self._shared[_system(spec)])
+
+    def _note(self, spec: RunSpec, shared: str) -> None:
+        if shared and shared not in self._shared.values():
+            self.say(f"Runs take place one after the other, because they could share {shared}.")
+        self._shared[_system(spec)] = shared
+
+    def _running(self) -> dict[Started, _Run]:
+        return {run.future: run for run in self._runs if run.future and not run.result}
+
+    def _needs_machine(self, run: _Run) -> bool:
+        return bool(run.before) or self.is_shared(run.spec)
+
+    def _can_add(self) -> bool:
+        running = self._running().values()
+        fitting = self.headroom.runs_that_fit(sum(run.has_load for run in running))
+        return len(running) < (self.jobs or min(fitting, MOST_PER_CORE * cores())) and all(
+            run.spec.runtime == VM
+            or (_system(run.spec) in self._started and not self._needs_machine(run))
+            for run in running
+        )
+
+    def has_room(self) -> bool:
+        return self._can_add() and all(run.future for run in self._runs)
+
+    def submit(self, spec: RunSpec) -> None:
+        self._runs.append(_Run(spec))
+        self._start_waiting()
+
+    def _start_waiting(self) -> None:
+        for run in (run for run in self._runs if not run.future):
+            others = self._running().values()
+            if others and (self._needs_machine(run) or not self._can_add()):
+                return
+            for other in others:
+                run.was_alone = other.was_alone = False
+            self._workers = self._workers or Workers(self.jobs or MOST_PER_CORE * cores(), self.job)
+            run.future = self._workers.start(replace(self.job, parent=run.pipe[1]), run.spec)
+
+    def ended(self) -> Iterator[RunSummary]:
+        self._start_waiting()
+        done, _ = wait(running := self._running(), POLL_S, FIRST_COMPLETED)
+        for future, run in running.items():
+            if run.pipe[0].poll():
+                self._load_began(run, run.pipe[0].recv())
+            if future in done:
+                self._finish(run, result_of(future))
+        for run in [*self._runs]:
+            if run.result:
+                self._runs.remove(run)
+                yield run.result
+            elif self.ordered:
+                return
+
+    def _load_began(self, run: _Run, pid: int) -> None:
+        spec, run.has_load = run.spec, True
+        has_own_code = spec.server or spec.client or spec.plugins
+        if has_own_code and _system(spec) not in self._started and not self.is_shared(spec):
+            self._note(spec, written_outside(pid, self.job.folder))
+            if run.future and run.future.done():  # The load was too short to show its files.
+                return
+        if run.before and run.before.exit_code in (ExitCode.ENVIRONMENT, ExitCode.USAGE):
+            self._note(spec, "something without which a run did not start")
+        self._started.setdefault(_system(spec), set()).add(spec.nodes)
+
+    def _finish(self, run: _Run, result: RunSummary) -> None:
+        """Takes a result. If other runs may have cost it its verdict, it is repeated alone."""
+        could_start = run.spec.nodes in self._started.get(_system(run.spec), ())
+        is_disturbed = result.overloaded or (could_start and not run.has_load)
+        has_verdict = result.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
+        self.headroom.learn(overloaded=result.overloaded and not has_verdict)
+        if is_disturbed and not (has_verdict or run.was_alone or result.cut):
+            self._runs[self._runs.index(run)] = _Run(run.spec, before=result)
+        elif run.before:
+            run.result = run.before if result.cut else replace(result, before=run.before.sentence)
+        else:
+            run.result = result
+
+    def close(self) -> Sequence[RunSummary]:
+        """Lets the runs remove their nodes. A second Ctrl-C kills them."""
+        running = self._running()
+        try:
+            for run in running.values():
+                run.pipe[0].send(None)
+            for future in wait(running, CLEAN_UP_S).done:
+                running[future].result = None if future.exception() else result_of(future)
+        finally:
+            if self._workers:
+                self._workers.kill()
+        return [result for run in self._runs if (result := run.result or run.before)]

@@ -1,0 +1,96 @@
+"""Stores and shows each run of a suite as soon as it has ended."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+from statistics import median
+from typing import Protocol
+
+from harness import reports
+from harness.core.plan import RunSpec
+from harness.core.verdict import ExitCode, worst_exit
+from harness.privacy.public import public, redactor_for
+from harness.reports.words import outcome, spec_command
+from harness.runs.deadline import AFTER_LOAD_S
+from harness.runs.series.dead_ends import DeadEnds
+from harness.store import load_run
+from harness.store.results import Results, unpack
+from harness.suites.campaign import Combination, RunSummary
+from harness.suites.grouping import Signs, group
+
+
+class Progress(Protocol):
+    """Shows the progress of a suite."""
+
+    def step(self, words: str) -> None:
+        """Adds 1 to the number of ended runs, and shows ``words`` beside this number."""
+
+    def line(self, text: str) -> None:
+        """Prints a line that stays visible."""
+
+
+@dataclass(slots=True)
+class SuiteLog:
+    """What a suite has found so far.
+
+    Attributes:
+        keep: the number of folders that are kept for each symptom of a failure.
+        made: the stored combinations by their numbers.
+        shrunk: how many failures of each kind were shrunk.
+        code: VALID, or the exit code of a run that has ruled out further runs.
+    """
+
+    results: Results
+    number: int
+    out: Path
+    keep: int
+    progress: Progress
+    made: dict[int, Combination] = field(init=False)
+    dead_ends: DeadEnds = field(default_factory=DeadEnds)
+    shrunk: Counter[str] = field(default_factory=Counter)
+    code: ExitCode = ExitCode.VALID
+    _numbers: dict[RunSpec, int] = field(init=False)
+    _seen: set[Signs] = field(default_factory=set)
+    _extra_s: list[float] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.made = self.results.combinations(self.number)
+        self._numbers = {made.spec: number for number, made in self.made.items()}
+
+    def duration_s(self, spec: RunSpec) -> float:
+        """How much of the budget a run on real nodes needs, with its set-up and its checks."""
+        return spec.time_limit_s + median(self._extra_s or [0]) + AFTER_LOAD_S
+
+    def add(self, run: RunSummary, combination: Combination) -> bool:
+        """Stores a run, unless the budget cut it short. Returns whether it is a new failure."""
+        if run.cut:
+            words = f"The budget ended in the phase “{run.cut}”, so this run does not count"
+            self._say(f"{words}: {spec_command(run.spec)}", run)
+            return False
+        if combination.spec not in self._numbers:
+            self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
+        number, folder = self._numbers[combination.spec], None
+        if run.packed and self.results.kept(self.number, run) < self.keep:
+            folder = self.results.place(number, run.spec)
+            unpack(run.packed, folder)
+            reports.write_if_possible(load_run(folder))
+        self.results.add(number, run, folder)
+        self.shrunk[run.kind] += bool(run.shape)
+        is_new = False
+        if run.exit_code is ExitCode.VIOLATION:
+            before = len(group(self._seen))
+            self._seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
+            if is_new := len(group(self._seen)) > before:
+                self._say(f"{combination}, seed {run.spec.seed}: {run.sentence}", run)
+        elif run.wall_s > run.spec.time_limit_s:
+            self._extra_s.append(run.wall_s - run.spec.time_limit_s)
+        if self.dead_ends.add(run):
+            self.code = worst_exit([self.code, run.exit_code])
+            self._say(f"{combination} gets no more runs. {run.sentence}", run)
+        self.progress.step(f"{combination}: {outcome(run.word)}")
+        return is_new
+
+    def _say(self, words: str, run: RunSummary) -> None:
+        self.progress.line(public(words, redactor_for(run.spec)))

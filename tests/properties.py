@@ -1,0 +1,12 @@
+"""Settings that several property tests share."""
+
+from hypothesis import HealthCheck, settings
+
+ONLY_VIOLATIONS = settings(
+    max_examples=settings().max_examples // 5,
+    suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow],
+)
+"""For tests that ``assume`` a violation, which most examples lack.
+
+Only examples with a violation count, and the test fails if there is none.
+"""

@@ -1,0 +1,85 @@
+"""Tests the number of runs at a time, on a model of a machine."""
+
+import os
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from harness.runs.series.headroom import PROCESSORS, Headroom, Usage, usage
+
+
+class Machine:
+    def __init__(self):
+        self.now = self.used = 0.0
+        self.free, self.runs = 1.0, 1
+        self.headroom = Headroom(lambda: Usage(self.now, [0, self.used], 1e9 * self.free))
+
+    def runs_over_time(self, cost, others=0.0, memory=0.0):
+        numbers = []
+        for _ in range(200):
+            self.now += 0.25
+            self.used += 0.25 * (others + cost * self.runs)
+            self.free = 1 - memory * self.runs
+            self.runs = self.headroom.runs_that_fit(self.runs)
+            numbers.append(self.runs)
+        return numbers
+
+
+@given(st.floats(0.02, 2))
+def test_runs_begin_with_one_and_fill_the_machine_without_exceeding_it(cost):
+    numbers = Machine().runs_over_time(cost)
+    assert numbers[0] == 1
+    assert max(numbers) <= max(1, 1 / cost + 1e-6) and numbers[-1] >= 1 / cost - 1 - 1e-6
+
+
+def test_other_programs_memory_and_overloads_take_room():
+    machine = Machine()
+    assert machine.runs_over_time(0.11)[-1] == 9
+    assert machine.runs_over_time(0.11, others=1)[-1] == 1
+    assert machine.runs_over_time(0.11, memory=0.25)[-1] == 2
+    machine.headroom.learn(overloaded=True)
+    assert machine.runs_over_time(0.11)[-1] == 6
+
+
+def test_a_machine_without_counters_gets_one_run(tmp_path):
+    assert Headroom(lambda: usage(tmp_path)).runs_that_fit(5) == 1
+    assert usage() is not None
+
+
+@pytest.mark.parametrize(
+    ("groups", "files"),
+    [
+        (
+            "0::/job/step",
+            {
+                "job/cpu.max": "50000 100000",
+                "job/cpu.stat": "usage_usec 3000000",
+                "job/step/cpu.max": "max 100000",
+                "job/memory.max": "1000",
+                "job/memory.stat": "anon 300",
+            },
+        ),
+        (
+            "2:cpu,cpuacct:/docker/1\n1:memory:/docker/1",
+            {
+                "cpu,cpuacct/cpu.cfs_quota_us": "50000",
+                "cpu,cpuacct/cpu.cfs_period_us": "100000",
+                "cpu,cpuacct/cpuacct.usage": "3000000000",
+                "memory/memory.limit_in_bytes": "1000",
+                "memory/memory.stat": "total_rss 300",
+            },
+        ),
+    ],
+)
+def test_the_limits_of_a_container_count(tmp_path, groups, files):
+    files = {f"sys/fs/cgroup/{name}": text for name, text in files.items()} | {
+        "proc/self/cgroup": groups,
+        "proc/stat": f"cpu{min(os.sched_getaffinity(0))} 1 2 3 4 5",
+        "proc/meminfo": "MemAvailable: 9999 kB",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    found = usage(tmp_path)
+    assert found and found.free_bytes == 700 and found.used_s[-1] == pytest.approx(6 / PROCESSORS)
