@@ -6,14 +6,17 @@ PYTHON ?= $(shell /usr/bin/python3.11 -c 'import ensurepip, sys; print(sys.execu
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 ARGS   ?=
-# More processes than cores, because tests on real nodes mostly wait. Tests keep their order, so
-# that the slow ones on real nodes start first.
-PYTEST := $(BIN)/pytest --numprocesses 3 --dist loadscope --no-loadscope-reorder --durations 25
+PYTEST := $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 25
+# Tests on real nodes mostly wait, so they get more processes than there are cores. Tests that
+# compute have a lower priority, because a run on real nodes is inconclusive if its timers are late.
+# With a much lower priority, they would reach their own time limits.
+WAITING   := $(PYTEST) --numprocesses 4
+COMPUTING := nice -n 3 $(PYTEST) --numprocesses 3
 
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation published clean soak native wheel repair docs
+.PHONY: run test lint tests test-slow test-systems test-waiting test-computing test-remote soak-remote museum isolation published clean soak native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -24,18 +27,26 @@ test: $(VENV)/.installed-dev
 	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-systems, test-remote, soak."
 	@$(if $(BUILDS_CORE),,echo "$(NO_CORE)")
 
-SLOW  := (slow or docker or netns or browser)
+NODES := (docker or netns)
+LONG  := (slow or browser)
 OTHER := (soak or systems or remote)
 tests: $(VENV)/.installed-dev
-	$(PYTEST) -m 'not $(SLOW) and not $(OTHER)' $(ARGS)
+	$(COMPUTING) -m 'not $(NODES) and not $(LONG) and not $(OTHER)' $(ARGS)
 
 # Tests on real nodes and in a browser, and those that make many runs or examples.
 test-slow: $(VENV)/.installed-dev
-	$(PYTEST) -m '$(SLOW) and not $(OTHER)' $(ARGS)
+	$(WAITING) -m '($(NODES) or $(LONG)) and not $(OTHER)' $(ARGS)
 
 # Tests with third-party servers and drivers on real nodes.
 test-systems: $(VENV)/.installed-dev
-	$(PYTEST) -m 'systems and not soak' $(ARGS)
+	$(WAITING) -m 'systems and not soak' $(ARGS)
+
+# The tests of test-slow and test-systems, in two parts that can run at the same time.
+test-waiting: $(VENV)/.installed-dev
+	$(WAITING) -m '($(NODES) and not $(OTHER)) or (systems and not soak)' $(ARGS)
+
+test-computing: $(VENV)/.installed-dev
+	$(COMPUTING) -m '$(LONG) and not $(NODES) and not $(OTHER)' $(ARGS)
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,
@@ -82,7 +93,7 @@ docs: $(VENV)/.installed
 lint: $(VENV)/.installed-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/mypy
+	nice -n 3 $(BIN)/mypy
 	$(BIN)/lint-imports
 
 # The compiled core in Rust. Without it everything works, but slower.
@@ -98,7 +109,7 @@ wheel: $(BIN)/pip
 
 # Tests with many examples, then the reference cluster with all faults on each runtime.
 soak: $(VENV)/.installed-dev
-	HYPOTHESIS_PROFILE=soak $(PYTEST) -m 'soak and not remote' --timeout 7200
+	HYPOTHESIS_PROFILE=soak $(PYTEST) --numprocesses 3 -m 'soak and not remote' --timeout 7200
 	$(BIN)/python benchmarks/soak.py $(ARGS)
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
@@ -128,11 +139,12 @@ BUILDS_CORE = $(or $(filter true,$(CI)),$(shell cargo --version 2>/dev/null))
 NO_CORE := Rust is missing, so the compiled core is not built. Without it, its tests are skipped. \
     Install Rust, then run: make native
 
-# The Rust part is compiled while pip installs the rest.
+# The Rust part is compiled while pip installs the rest. pip closes the pipes that MAKEFLAGS names,
+# so cargo must not see them. Python compiles the few modules that are used when it imports them.
 $(VENV)/.installed-dev: pyproject.toml | $(BIN)/pip
 	rm -rf $(VENV)/native
-	$(if $(BUILDS_CORE),$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
-	    $(BIN)/pip install --quiet --editable '.[dev]'; status=$$?; wait; exit $$status
+	$(if $(BUILDS_CORE),MAKEFLAGS= $(BIN)/pip wheel --quiet --no-deps --wheel-dir $(VENV)/native ./native &) \
+	    $(BIN)/pip install --quiet --no-compile --editable '.[dev]'; status=$$?; wait; exit $$status
 	touch $(VENV)/.installed
 	-$(if $(BUILDS_CORE),$(BIN)/pip install --quiet --no-deps --force-reinstall $(VENV)/native/*.whl,@echo "$(NO_CORE)")
 	touch $@

@@ -9,11 +9,12 @@ permissions:
 jobs:
   tests:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
         python-version: ["3.11", "3.14"]
+        target: [test, test-slow, test-systems]
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
@@ -29,7 +30,7 @@ jobs:
       - name: Run the tests as root
         run: |
           chmod o+x "$HOME"
-          sudo --preserve-env env "PATH=$PATH" "PYTHON=$(command -v python)" bash .ci/run
+          sudo --preserve-env env "PATH=$PATH" "PYTHON=$(command -v python)" bash .ci/run ${{ matrix.target }}
 
   verdict:
     runs-on: ubuntu-latest
