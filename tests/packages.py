@@ -6,6 +6,7 @@ import fcntl
 import os
 import shutil
 import subprocess
+import time
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
@@ -16,7 +17,8 @@ from harness.runtime import programs
 from tests.conftest import CI, unavailable
 
 SYSTEMD = Path("/run/systemd/system")
-INSTALL_S = 250
+UPDATED = Path(gettempdir(), "quorum-harness-apt.updated")
+INSTALL_S, FRESH_S = 250, 1800
 PATIENT = ("-o", "Acquire::Retries=3", "-o", "DPkg::Lock::Timeout=120")
 """Options of apt-get: retry downloads, and wait while another process installs packages."""
 
@@ -65,23 +67,29 @@ def install(*packages: str) -> str:
     with (Path(gettempdir()) / "quorum-harness-apt.lock").open("w") as lock:
         # Several test processes may install packages. ``apt-get update`` does not wait for others.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        return _install(packages)
+        # Other tests wait for the lock within their time limits, so they share one update.
+        if not UPDATED.exists() or time.time() - UPDATED.stat().st_mtime > FRESH_S:
+            if error := _apt_get("update"):
+                return error
+            UPDATED.touch()
+        error = _apt_get("install", "-y", "--no-install-recommends", *packages)
+        return error or "installed, but not found"
 
 
-def _install(packages: Sequence[str]) -> str:
+def _apt_get(*arguments: str) -> str:
+    """Returns an error message, which is empty after a success."""
     # A lab (tests/remote/labs) has its own network, from which no package can be downloaded.
     network = os.environ.get("QUORUM_LAB_HOST_NETWORK")
     on_host = ["nsenter", f"--net={network}"] if network else []
-    for arguments in (["update"], ["install", "-y", "--no-install-recommends", *packages]):
-        done = subprocess.run(
-            [*on_host, "apt-get", "-qq", *PATIENT, *arguments],
-            capture_output=True,
-            text=True,
-            timeout=INSTALL_S,
-            check=False,
-            env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"},
-        )
-        if done.returncode != 0:
-            words = (done.stderr.strip().splitlines() or ["no reason given"])[-1]
-            return f"apt-get {arguments[0]}: {words}"
-    return "installed, but not found"
+    done = subprocess.run(
+        [*on_host, "apt-get", "-qq", *PATIENT, *arguments],
+        capture_output=True,
+        text=True,
+        timeout=INSTALL_S,
+        check=False,
+        env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"},
+    )
+    if done.returncode != 0:
+        words = (done.stderr.strip().splitlines() or ["no reason given"])[-1]
+        return f"apt-get {arguments[0]}: {words}"
+    return ""
