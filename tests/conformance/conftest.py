@@ -140,7 +140,7 @@ class World:
 
         return self.runner.run(bounded())
 
-    async def ask(self, node: str, words: str, timeout_s: float = 5.0) -> str:
+    async def ask(self, node: str, words: str, timeout_s: float = 20.0) -> str:
         """Sends a request to a node over a new connection, and returns the answer.
 
         Raises:

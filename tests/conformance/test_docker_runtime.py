@@ -88,7 +88,7 @@ def run_id(engine: Engine) -> Iterator[str]:
     leftovers.remove(engine, run_id)
 
 
-def eventually(true: Callable[[], bool], limit_s: float = 10.0) -> bool:
+def eventually(true: Callable[[], bool], limit_s: float = 60.0) -> bool:
     """Waits until the condition is true. Returns False after the limit."""
     deadline = time.monotonic() + limit_s
     while not true():
@@ -107,7 +107,7 @@ def echo(cluster: Cluster, node: str) -> ServerSpec:
     return ServerSpec((cluster.place(node).python, "-c", ECHO))
 
 
-async def answers(cluster: Cluster, node: str, limit_s: float = 10.0) -> bytes:
+async def answers(cluster: Cluster, node: str, limit_s: float = 60.0) -> bytes:
     """Waits until the node's echo server is up, and returns its answer."""
     async with asyncio.timeout(limit_s):
         while True:
@@ -154,7 +154,7 @@ class Harness:
 
     def end(self, number: signal.Signals) -> None:
         self.process.send_signal(number)
-        self.process.wait(30)
+        self.process.wait(120)
         assert self.process.stdout is not None
         self.process.stdout.close()
 

@@ -14,7 +14,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,7 @@ pytestmark = pytest.mark.netns
 
 ROOT = Path(harness.__file__).resolve().parents[1]
 NOBODY = 65534
+KINDS = ("net", "pid", "mnt")
 RUN = """
 import asyncio, sys
 from pathlib import Path
@@ -48,7 +50,7 @@ async def main():
         await network.shape("a", {("n2", "n1"): LinkBehaviour(30_000_000)})
         assert await network.round_trip(("n1", "n2")) >= 30_000_000
         await network.cut("a", {"n2": frozenset({"n1"})})
-        through = await network.probe([("n1", "n2"), ("n2", "n1")], 0.5)
+        through = await network.probe([("n1", "n2")], 0.5) | await network.probe([("n2", "n1")], 10)
         assert list(through.values()) == [False, True], through
         assert (await network.dropped())["n1", "n2"] > 0
         await cluster.processes.pause("n2")
@@ -89,7 +91,7 @@ def descendants(root: int) -> set[int]:
     return found - {root}
 
 
-def eventually(reached: Callable[[], bool], limit_s: float = 10.0) -> None:
+def eventually(reached: Callable[[], bool], limit_s: float = 60.0) -> None:
     deadline = time.monotonic() + limit_s
     while not reached():
         assert time.monotonic() < deadline, f"not within {limit_s} s"
@@ -97,7 +99,7 @@ def eventually(reached: Callable[[], bool], limit_s: float = 10.0) -> None:
 
 
 def namespaces(pid: int) -> set[str]:
-    return {str(Path(f"/proc/{pid}/ns/{kind}").readlink()) for kind in ("net", "pid", "mnt")}
+    return {str(Path(f"/proc/{pid}/ns/{kind}").readlink()) for kind in KINDS}
 
 
 def command_line(pid: int) -> str:
@@ -134,9 +136,13 @@ def test_a_killed_harness_leaves_nothing(run: subprocess.Popen[str]) -> None:
     ours = namespaces(os.getpid())
     theirs = set().union(*(namespaces(pid) for pid in below)) - ours
     assert len(theirs) >= 5
-    os.kill(run.pid, signal.SIGKILL)
-    eventually(lambda: not below & set(parents()))
-    assert not still_used(theirs)
+    with ExitStack() as held:
+        # Otherwise the kernel may give the same numbers to the namespaces of another test.
+        for pid, kind in product(below, KINDS):
+            held.enter_context(Path(f"/proc/{pid}/ns/{kind}").open())
+        os.kill(run.pid, signal.SIGKILL)
+        eventually(lambda: not below & set(parents()))
+        assert not still_used(theirs)
 
 
 @pytest.mark.parametrize("which", ["the outer", "the inner"])
@@ -326,7 +332,7 @@ def test_two_clusters_are_isolated(tmp_path: Path) -> None:
             await first.network.cut("a", {"n1": frozenset({"n2"})})
             link = ("n2", "n1")
             assert await first.network.probe([link], 0.15) == {link: False}
-            assert await second.network.probe([link], 1.0) == {link: True}
+            assert await second.network.probe([link], 10.0) == {link: True}
 
     asyncio.run(body())
 

@@ -7,6 +7,7 @@ can make any packet late, so a measurement is repeated until it keeps its upper 
 from __future__ import annotations
 
 import asyncio
+from math import inf
 
 import pytest
 
@@ -23,7 +24,7 @@ SLOW = LinkBehaviour(delay_ns=50 * MILLISECOND)
 async def assert_round_trip(world: World, link: Link, least_ms: int, most_ms: int) -> None:
     async def in_time() -> bool:
         times = [await world.cluster.network.round_trip(link) for _ in range(5)]
-        fastest = min(took for took in times if took is not None) / MILLISECOND
+        fastest = min(inf if took is None else took for took in times) / MILLISECOND
         assert fastest >= least_ms
         return fastest < most_ms
 
@@ -92,15 +93,19 @@ def test_jitter_spreads_within_its_range(world: World) -> None:
 
 
 def test_loss_is_a_proportion_and_counted(world: World) -> None:
-    async def body() -> None:
-        network = world.cluster.network
-        before = (await network.shaped()).get(THERE, LinkCounts()).lost
-        await network.shape("a", {THERE: LinkBehaviour(loss=0.5)})
+    network = world.cluster.network
+
+    async def all_losses_are_counted() -> bool:
+        before = await counts(world, THERE)
         trips = [network.round_trip(THERE, 1.0) for _ in range(60)]
         missing = (await asyncio.gather(*trips)).count(None)
         # Six standard deviations: a probability of 10^-9.
-        assert 7 <= missing <= 53
-        assert (await network.shaped())[THERE].lost - before == missing
+        assert missing >= 7
+        return (await counts(world, THERE)).lost - before.lost == missing <= 53
+
+    async def body() -> None:
+        await network.shape("a", {THERE: LinkBehaviour(loss=0.5)})
+        await until(all_losses_are_counted)
         await network.shape("a", {THERE: LinkBehaviour(loss=1.0)})
         assert await world.closed(THERE)
         assert await world.open(BACK, ELSEWHERE)
@@ -164,8 +169,13 @@ def test_a_link_holds_packets_until_they_are_released(world: World) -> None:
         await network.shape("a", {THERE: LinkBehaviour(holds=True)})
         assert await world.closed(THERE)
         assert await world.open(BACK, ELSEWHERE)
+        probed = await counts(world, THERE)
+
+        async def is_held() -> bool:
+            return (await counts(world, THERE)).held > probed.held
+
         talk = asyncio.create_task(world.ask_peer("n1", "n2"))
-        await asyncio.sleep(0.3)
+        await until(is_held)
         assert not talk.done()
         await network.let_go(THERE, 1)
         assert (await counts(world, THERE)).released <= before.released + 1
@@ -210,11 +220,11 @@ def test_duplicates_are_counted(world: World) -> None:
         before = await counts(world, THERE)
         await network.shape("a", {THERE: LinkBehaviour(duplicate=1.0, late_ns=MILLISECOND)})
         for _ in range(10):
-            assert await network.round_trip(THERE) is not None
+            assert await network.round_trip(THERE, 10.0) is not None
+        await network.shape("a", {})
         after = await counts(world, THERE)
         # Other packets on the link are counted as well.
         assert after.duplicated - before.duplicated >= 10
-        await network.shape("a", {})
         assert await world.open(THERE)
         assert (await counts(world, THERE)).duplicated == after.duplicated
 

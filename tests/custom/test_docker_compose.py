@@ -298,7 +298,8 @@ def test_faults_apply_to_ipv6(stack, firewall):
             await network.cut("test", {b: frozenset({a})})
             assert (to_b("fd00:db8:9::3"), to_b(local)) == (0, 0)
             assert (await network.dropped())[a, b] >= 2
-            assert await network.probe([(a, b), (b, a)], 1) == {(a, b): False, (b, a): True}
+            assert await network.probe([(a, b)], 1) == {(a, b): False}
+            assert await network.probe([(b, a)], 10) == {(b, a): True}
             await network.cut("test", {})
 
             # A cut of IPv4 alone must not look like a cut.

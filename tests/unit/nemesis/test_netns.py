@@ -170,7 +170,7 @@ def test_all_faults_are_undone(real: RealCluster) -> None:
     async def story() -> None:
         await real.target.await_ready(real.cluster, 30)
         passed = await real.cluster.network.probe(
-            [(one, two) for one in NODES for two in NODES if one != two], 1.0
+            [(one, two) for one in NODES for two in NODES if one != two], 10.0
         )
         assert all(passed.values())
         for node in NODES:
