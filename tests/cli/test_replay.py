@@ -19,7 +19,7 @@ from harness.core.operations import Call
 from harness.core.run import RunRecord
 from harness.runs.plan.prepare import plan_of
 from harness.store import load_run
-from tests.cli.commands import harness, last_json, need
+from tests.cli.commands import conclusive, harness, last_json, need
 
 QUICK = ("--nodes", "3", "--time-limit", "6", "--seed", "2")
 
@@ -127,14 +127,15 @@ def test_a_run_without_a_history_or_a_plan_is_refused_in_one_line(run: Path) -> 
 @pytest.mark.netns
 def test_a_replay_in_netns_makes_the_same_calls(tmp_path: Path) -> None:
     need("netns")
-    done = harness(
+    done = conclusive(
+        harness,
         *("run", "--runtime", "netns", "--nemesis", "partition:leader", *QUICK),
         *("--time-limit", "4"),
         cwd=tmp_path,
     )
     assert done.returncode == 0, done.stdout + done.stderr
     first = (tmp_path / "runs" / "latest").resolve()
-    done = harness("replay", str(first), "--trials", "2", "--json", cwd=tmp_path)
+    done = conclusive(harness, "replay", str(first), "--trials", "2", "--json", cwd=tmp_path)
     answer = last_json(done)
     assert answer["trials"] == 2 and answer["exit_code"] == done.returncode == 0
     then, now = load_run(first), load_run(tmp_path / answer["run"])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.store.load import load_run
-from tests.cli.commands import RUNTIMES, harness, last_json, need
+from tests.cli.commands import RUNTIMES, UNTIL_FOUND, conclusive, harness, last_json, need
 
 pytestmark = [pytest.mark.timeout(240), pytest.mark.parametrize("runtime", RUNTIMES)]
 
@@ -16,7 +16,8 @@ FAULTS = "partition:reject,kill,clock:jump,resources:io"
 
 def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
     need(runtime)
-    done = harness(
+    done = conclusive(
+        harness,
         *("run", "--runtime", runtime, "--nemesis", FAULTS, "--nodes", "3"),
         *("--time-limit", "12", "--seed", "7", "--json"),
         cwd=tmp_path,
@@ -46,13 +47,13 @@ def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
 def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_path: Path) -> None:
     """After the first run that finds the bug, no further run may start.
 
-    Almost every seed finds this bug.
+    The live check needs a stale read. Not every partition causes one, but more clients help.
     """
     need(runtime)
     done = harness(
         *("run", "--runtime", runtime, "--nemesis", "partition:leader", "--nodes", "3"),
-        *("--bug", "local-read-leader", "--time-limit", "30", "--test-count", "4"),
-        *("--seed", "0", "--json"),
+        *("--bug", "local-read-leader", *UNTIL_FOUND, "--test-count", "4"),
+        *("--concurrency", "30", "--rate", "300", "--seed", "0", "--json"),
         cwd=tmp_path,
     )
     assert done.returncode == 1, done.stdout + done.stderr
@@ -61,7 +62,7 @@ def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_pat
     record = load_run(folder)
     noticed = record.noticed
     assert noticed is not None and noticed.stopped
-    assert record.load_ns[1] < 30e9
+    assert record.load_ns[1] < float(UNTIL_FOUND[1]) * 1e9
     assert 0 <= noticed.returned_ns <= noticed.noticed_ns <= record.load_ns[1]
     assert last_json(done)["noticed"]["operation"] == noticed.operation
     assert "The load was stopped early" in done.stdout

@@ -98,7 +98,7 @@ def test_a_signal_ends_all_runs(tmp_path, monkeypatch, number):
 def test_servers_whose_script_names_a_file_of_the_host_run_one_after_the_other(tmp_path):
     (tmp_path / "start.sh").write_text(f'exec 9>>{tmp_path}/lock; flock -n 9 && exec "$@"')
     server = f"sh start.sh python3 {STORE}/store.py --me {{address}}:8000 --nodes {{nodes:8000}}"
-    system = f"--server={server}", f"--client={STORE}/client.py", "--min-operations=1"
+    system = f"--server={server}", f"--client={STORE}/client.py", "--rate=200"
     done = harness(*RUN, *system, "--test-count=2", "--time-limit=2", "--json", cwd=tmp_path)
     assert (done.returncode, last_json(done)["runs"]) == (0, 2), done.stdout
     assert len([*tmp_path.glob("runs/*/*/plan.json")]) == 2

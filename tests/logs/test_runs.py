@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.store import load_evidence
-from tests.cli.commands import harness, harness_process, last_json, need
+from tests.cli.commands import conclusive, harness, harness_process, last_json, need
 from tests.packages import need_file
 from tests.systems.test_examples import run
 
@@ -32,7 +32,8 @@ pytestmark = pytest.mark.slow
 )
 def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
     need("netns")
-    done = harness_process(
+    done = conclusive(
+        harness_process,
         *("run", "--workload", "log", "--client", client, "--runtime", "netns", *SHORT),
         *("--server", f"python3 {BROKER} serve {bug}", "--time-limit", "3"),
         *("--operation-timeout", "30", "--ready-timeout", "90"),

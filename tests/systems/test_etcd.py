@@ -16,7 +16,7 @@ from harness.core.values import Value
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
 from harness.target.adapters.systems.etcd import EtcdTarget
-from tests.cli.commands import attempts, harness, last_json, need
+from tests.cli.commands import attempts, conclusive, harness, last_json, need
 from tests.conformance.conftest import until
 from tests.packages import need_file
 from tests.systems.runtimes import mainly
@@ -39,7 +39,8 @@ def need_etcd(runtime: str) -> None:
 @pytest.mark.parametrize("runtime", mainly("netns"))
 def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     need_etcd(runtime)
-    done = harness(
+    done = conclusive(
+        harness,
         *("run", "--target", "etcd", "--runtime", runtime, "--nemesis", "partition,kill"),
         *("--nodes", "3", "--time-limit", "15", "--seed", "7", "--json"),
         cwd=tmp_path,
@@ -89,7 +90,7 @@ def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
 def test_clocks_are_skewed_in_netns(tmp_path: Path) -> None:
     need_etcd("netns")
     options = ("--runtime", "netns", "--nemesis", "clock:offset", "--time-limit", "6")
-    done = harness("run", "--target", "etcd", *options, cwd=tmp_path)
+    done = conclusive(harness, "run", "--target", "etcd", *options, cwd=tmp_path)
     assert done.returncode == 0, done.stdout
     assert "clock offset read in the server" in done.stdout + done.stderr
 

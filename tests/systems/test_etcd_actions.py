@@ -6,7 +6,7 @@ import pytest
 
 from harness.core.faults import Effect
 from harness.store.load import load_run
-from tests.cli.commands import harness
+from tests.cli.commands import conclusive, harness
 from tests.systems.test_etcd import need_etcd
 
 pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(240)]
@@ -14,7 +14,8 @@ pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(240)]
 
 def test_all_actions_take_effect_in_netns(tmp_path):
     need_etcd("netns")
-    done = harness(
+    done = conclusive(
+        harness,
         *("run", "--target", "etcd", "--runtime", "netns", "--nodes", "3", "--rate", "50"),
         *("--nemesis", "membership,transfer,snapshot,action", "--time-limit", "12", "--seed", "1"),
         cwd=tmp_path,

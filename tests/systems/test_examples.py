@@ -74,22 +74,25 @@ def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
 @pytest.mark.netns
 def test_in_netns_etcd_passes_twice_in_one_process(tmp_path: Path) -> None:
     # gRPC keeps its threads after the first run, but the second run has another network.
-    code, output = run("etcd", "--nemesis none --time-limit 3 --test-count 2", tmp_path)
+    more = "--nemesis none --time-limit 3 --test-count 2 --jobs 1"
+    code, output = first_conclusive(lambda seed: run("etcd", f"{more} --seed {seed}", tmp_path))
     assert code == 0, output
 
 
 @pytest.mark.netns
 @pytest.mark.parametrize(
-    ("example", "more"),
+    ("example", "more", "seconds"),
     [
-        ("etcd/transactions.py", "--nemesis none --time-limit 3"),
-        pytest.param("etcd/transactions.py", "--time-limit 20", marks=pytest.mark.soak),
-        pytest.param("mongodb/transactions.py", "--time-limit 20", marks=pytest.mark.soak),
+        ("etcd/transactions.py", "--nemesis none", 3),
+        pytest.param("etcd/transactions.py", "", 20, marks=pytest.mark.soak),
+        pytest.param("mongodb/transactions.py", "", 20, marks=pytest.mark.soak),
     ],
     ids=["etcd", "etcd-faults", "mongodb-faults"],
 )
-def test_in_netns_transactions_pass(example: str, more: str, tmp_path: Path) -> None:
-    code, output = first_conclusive(lambda seed: run(example, f"{more} --seed {seed}", tmp_path))
+def test_in_netns_transactions_pass(example: str, more: str, seconds: int, tmp_path: Path) -> None:
+    code, output = first_conclusive(
+        lambda seed: run(example, f"{more} --time-limit {seconds * seed} --seed {seed}", tmp_path)
+    )
     assert code == 0, output
 
 
@@ -97,5 +100,7 @@ def test_in_netns_transactions_pass(example: str, more: str, tmp_path: Path) -> 
 def test_in_netns_a_log_in_nats_passes(tmp_path: Path) -> None:
     need_file("nats-server", "nats-server")
     # After a fault, the replicas of Debian's NATS 2.9 sometimes differ.
-    code, output = run("nats", "--nemesis none --time-limit 3", tmp_path)
+    code, output = first_conclusive(
+        lambda seed: run("nats", f"--nemesis none --time-limit 3 --seed {seed}", tmp_path)
+    )
     assert code == 0, output

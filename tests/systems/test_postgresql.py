@@ -20,7 +20,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.reports.isolation import Proof
 from harness.reports.script import playable
 from harness.store import load_run
-from tests.cli.commands import harness, until
+from tests.cli.commands import conclusive, harness, until
 from tests.custom.test_sql_tables import append, running
 from tests.custom.test_sql_variety import agrees_with_a_dict
 from tests.ordinary_user import NOBODY
@@ -256,5 +256,5 @@ def test_an_application_gets_texts_from_a_database_without_an_encoding(server, t
         admin.execute("CREATE DATABASE plain OWNER app ENCODING SQL_ASCII TEMPLATE template0")
     (tmp_path / "greeter.py").write_text(GREETER, encoding="utf-8")
     options = "--sql", f"postgresql://app@/plain?host={server}", "--time-limit", "3"
-    done = harness("run", "--workload", "greeter.py", *options, cwd=tmp_path)
+    done = conclusive(harness, "run", "--workload", "greeter.py", *options, cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -16,7 +16,7 @@ from benchmarks.isolation import SUITE, described
 from harness.reports.words import spec_command
 from harness.runs.plan.config import combinations
 from harness.sql import variety
-from tests.cli.commands import ROOT, command, environment, first_conclusive, need
+from tests.cli.commands import ROOT, UNTIL_FOUND, command, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 
 pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(600)]
@@ -41,13 +41,16 @@ def run(
     else:
         need_file(*DEBIAN[name])
     (spec,) = (
-        it if faults else replace(it, time_limit_s=8)
+        it
         for it, _ in combinations(ROOT / SUITE)
         if described(it) == (database, asked) and bool(it.nemeses) == faults
     )
 
     def once(seed: int) -> tuple[int, str]:
-        words = shlex.split(spec_command(replace(spec, seed=seed, keep_going=False)))[1:]
+        # Each attempt is longer, because a busy machine commits fewer transactions per second.
+        seconds = spec.time_limit_s if faults else 8 * seed**2
+        attempt = replace(spec, seed=seed, keep_going=False, time_limit_s=seconds)
+        words = shlex.split(spec_command(attempt))[1:]
         done = subprocess.run(
             command(*words, *more, "--json", "--out", str(folder)),
             env={**environment(), "PATH": path},
@@ -62,10 +65,6 @@ def run(
     code, output = first_conclusive(once)
     checks = json.loads(output.splitlines()[-1])["checkers"]
     return code, next(it for it in checks.values() if it.get("strength"))
-
-
-UNTIL_FOUND = ("--time-limit", "120")
-"""A run ends at its first violation, so only a very slow machine needs this time."""
 
 
 def kinds(check: dict[str, Any]) -> set[str]:

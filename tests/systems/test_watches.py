@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import harness_process, need
+from tests.cli.commands import conclusive, harness_process, need
 from tests.packages import need_file
 
 pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(240)]
@@ -24,7 +24,8 @@ def test_watches_pass_in_netns(
 ) -> None:
     need("netns")
     need_file(file, package)
-    done = harness_process(
+    done = conclusive(
+        harness_process,
         *("run", "--target", target, "--workload", "watch", "--nemesis", "none"),
         *("--runtime", "netns", "--nodes", "3", "--time-limit", str(seconds)),
         cwd=tmp_path,
