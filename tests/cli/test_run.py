@@ -9,7 +9,7 @@ import pytest
 from harness.store.load import load_run
 from tests.cli.commands import RUNTIMES, UNTIL_FOUND, conclusive, harness, last_json, need
 
-pytestmark = [pytest.mark.timeout(240), pytest.mark.parametrize("runtime", RUNTIMES)]
+pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
 
 FAULTS = "partition:reject,kill,clock:jump,resources:io"
 

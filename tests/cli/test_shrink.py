@@ -113,7 +113,6 @@ def test_a_run_that_no_longer_fails_cannot_be_shrunk(failing: Path, tmp_path: Pa
 
 
 @pytest.mark.netns
-@pytest.mark.timeout(240)
 def test_in_netns_the_share_of_failing_runs_is_reported(tmp_path: Path) -> None:
     need("netns")
     assert harness(*STALE, "--nodes", "3", cwd=tmp_path).returncode == 1

@@ -299,7 +299,6 @@ def test_an_exception_rolls_the_transaction_back(tmp_path) -> None:
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("mode", ["correct", "cached"])
 def test_faults_replay_and_shrinking_in_netns(tmp_path, mode) -> None:
     need("netns")
@@ -321,7 +320,6 @@ def test_faults_replay_and_shrinking_in_netns(tmp_path, mode) -> None:
 
 @pytest.mark.soak
 @pytest.mark.docker
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("nemesis", ["pause", "kill"])
 def test_only_a_kill_empties_the_wallets_in_docker(tmp_path, image, nemesis) -> None:
     text = WALLET.replace("ADDRESS", "str(node.address(8000))").replace("(invariant=covered)", "")

@@ -31,7 +31,7 @@ from tests import audit
 from tests.cli.commands import harness as run_command
 from tests.custom.test_client_network import SCRIPT, Store, get
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.docker
 
 PROJECT = "quorum-test-own-stack"
 

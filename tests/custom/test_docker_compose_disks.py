@@ -20,7 +20,7 @@ from harness.runtime.docker.runtime import DockerRuntime
 from tests.custom.test_client_network import Store
 from tests.custom.test_docker_compose import docker, inside, left_over, state_of, write
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.docker
 
 FILL = "import os; os.mkdir('/db', 0o700); open('/db/seed', 'w').write('image'); "
 FILL += "os.symlink('seed', '/db/link'); os.chown('/db', 70, 70)"

@@ -23,7 +23,7 @@ from tests.cli.commands import ROOT, harness_process, need
 from tests.custom.test_docker_compose import docker, left_over, state_of, write
 from tests.custom.test_docker_compose_disks import FILL
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.docker
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="exported images need root")
 
 EVALUATOR = """

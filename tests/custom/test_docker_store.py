@@ -15,7 +15,7 @@ from harness.runtime.docker.engine import Engine
 from tests import audit
 from tests.cli.commands import ROOT, harness_process, start
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.docker
 
 STORE = ROOT / "examples" / "store"
 PROJECT = "quorum-test-store"

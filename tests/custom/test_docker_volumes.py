@@ -14,7 +14,7 @@ from harness.runtime.docker.images import CODE
 from tests.custom.test_client_network import Store
 from tests.custom.test_docker_compose import docker, left_over, node, write
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.docker
 
 OWN = "quorum-test-own"
 

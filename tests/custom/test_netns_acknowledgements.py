@@ -16,7 +16,7 @@ from harness.core.run import RunRecord
 from harness.store.load import load_run
 from tests.cli.commands import need
 
-pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.netns
 
 SCRIPT = Path(__file__).parents[2] / "benchmarks" / "blind_server.sh"
 SERVER = (

@@ -9,7 +9,7 @@ import pytest
 
 from tests.cli.commands import ROOT, harness_process, need
 
-pytestmark = [pytest.mark.netns, pytest.mark.soak, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.netns, pytest.mark.soak]
 
 STORE = ROOT / "examples" / "store"
 

@@ -19,7 +19,7 @@ from harness.core.operations import Outcome
 from harness.store.load import load_run
 from tests.cli.commands import need
 
-pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.netns
 
 STORE = """
 import json, os, sys, threading

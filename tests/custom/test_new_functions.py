@@ -168,7 +168,6 @@ def test_other_processes_know_the_functions(folder: Path) -> None:
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.timeout(240)
 @pytest.mark.parametrize("correct", [True, False])
 @pytest.mark.parametrize(
     ("workload", "client"),

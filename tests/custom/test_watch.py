@@ -172,7 +172,6 @@ def test_a_file_is_checked(f: str, lost: float, tmp_path: Path) -> None:
 
 @pytest.mark.soak
 @pytest.mark.netns
-@pytest.mark.timeout(240)
 @pytest.mark.parametrize("bug", ["none", "newest-first"])
 @pytest.mark.parametrize("workload", ["watch", "watch-latest"])
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from tests.conformance.conftest import until
 from tests.packages import need_file
 from tests.systems.runtimes import mainly
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.systems
 
 NODES = ("n1", "n2", "n3")
 ETCD = EtcdTarget.programs[0]

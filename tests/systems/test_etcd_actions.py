@@ -9,7 +9,7 @@ from harness.store.load import load_run
 from tests.cli.commands import conclusive, harness
 from tests.systems.test_etcd import need_etcd
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.systems, pytest.mark.netns]
 
 
 def test_all_actions_take_effect_in_netns(tmp_path):

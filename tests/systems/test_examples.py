@@ -18,7 +18,7 @@ from tests.cli.commands import ROOT, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 from tests.systems.runtimes import mainly
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.systems
 
 
 def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[int, str]:

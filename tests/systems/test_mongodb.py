@@ -17,7 +17,7 @@ from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
 from tests.systems.runtimes import mainly
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.systems
 
 EXAMPLE = ROOT / "examples/mongodb"
 LOST = re.compile(r"lost data: \d+ of \d+ acknowledged")

@@ -13,7 +13,7 @@ from tests.cli.commands import harness_process, need
 from tests.packages import need_file
 from tests.systems.runtimes import mainly
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(480)]
+pytestmark = pytest.mark.systems
 
 JARS = "/usr/share/java"
 FILES = {

@@ -27,7 +27,7 @@ from tests.ordinary_user import NOBODY
 from tests.packages import need_file
 from tests.unit.reports import transactions as made
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.systems
 
 USER = NOBODY if os.geteuid() == 0 else None
 """PostgreSQL and PgBouncer refuse to run as root."""

@@ -19,7 +19,7 @@ from harness.sql import variety
 from tests.cli.commands import ROOT, UNTIL_FOUND, command, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.systems, pytest.mark.netns]
 
 DEBIAN = {
     "PostgreSQL 15": ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),

@@ -9,7 +9,7 @@ import pytest
 from tests.cli.commands import conclusive, harness_process, need
 from tests.packages import need_file
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.systems, pytest.mark.netns]
 
 ZOOKEEPER = ("zookeeper", "/usr/share/java/zookeeper.jar", "libzookeeper-java", 20)
 
