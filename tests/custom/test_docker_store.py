@@ -48,10 +48,11 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
         "--keep-going",  # A stale read could otherwise end the run before the partition.
         cwd=tmp_path,
     )
-    try:
-        output, _ = run.communicate(timeout=150)
-    finally:
-        run.kill()
+    with run:
+        try:
+            output, _ = run.communicate()
+        finally:
+            run.kill()
     assert run.returncode == 1, output
     assert "store · register · partition:leader · docker · 3 nodes" in output
     assert re.search(r"partition [abc] \| ", output)

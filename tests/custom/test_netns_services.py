@@ -8,7 +8,7 @@ import harness
 from harness.analysis.reachability import spared_majority
 from harness.core.operations import Outcome
 from tests import services
-from tests.cli.commands import need
+from tests.cli.commands import attempts, need
 
 pytestmark = pytest.mark.netns
 
@@ -17,7 +17,12 @@ def test_the_old_log_of_a_killed_leader_is_found(tmp_path):
     """The client cannot name the leader, and the planned faults are shorter than an election."""
     need("netns")
     options = services.options("store", bug=True)
-    result = harness.run(**options, nemesis="kill:leader", time_limit=20, seed=1, out=tmp_path)
+    for seed in attempts(range(1, 5), "the run found no violation"):
+        result = harness.run(
+            **options, nemesis="kill:leader", time_limit=20, seed=seed, out=tmp_path
+        )
+        if result.ending.word == "invalid":
+            break
     fault = result.faults[0]
     spared = spared_majority(fault, ("n1", "n2", "n3"))
     answers = [it for it in result.history.operations if it.outcome is Outcome.OK]

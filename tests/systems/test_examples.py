@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import ROOT, environment, first_conclusive, need
+from tests.cli.commands import ROOT, SLOW_START, environment, first_conclusive, need
 from tests.packages import need_file, need_programs
 from tests.systems.runtimes import mainly
 
@@ -35,7 +35,7 @@ def run(example: str, more: str, folder: Path, runtime: str = "netns") -> tuple[
     (folder / "examples").unlink(missing_ok=True)
     (folder / "examples").symlink_to(ROOT / "examples")
     done = subprocess.run(
-        ["sh", "-c", f"{commands} --runtime {runtime} {more}"],
+        ["sh", "-c", f"{commands} --runtime {runtime} {SLOW_START} {more}"],
         env={**environment(), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"},
         cwd=folder,
         capture_output=True,

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from tests.cli.commands import ROOT, command, environment, first_conclusive, need
+from tests.cli.commands import ROOT, SLOW_START, command, environment, first_conclusive, need
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
@@ -38,7 +38,7 @@ def run(arguments, mongodb, folder, seed=1, *, ordinary=False):
     (folder / "examples").unlink(missing_ok=True)
     (folder / "examples").symlink_to(ROOT / "examples")
     folder.chmod(0o777)
-    words = command(*arguments, "--seed", str(seed))
+    words = command(*arguments, SLOW_START, "--seed", str(seed))
     done = subprocess.run(
         as_ordinary_user(words, folder, mongodb.parent) if ordinary else words,
         env={**environment(), "PATH": f"{mongodb}/bin:{os.environ['PATH']}"},

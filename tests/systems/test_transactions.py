@@ -16,7 +16,15 @@ from benchmarks.isolation import SUITE, described
 from harness.reports.words import spec_command
 from harness.runs.plan.config import combinations
 from harness.sql import variety
-from tests.cli.commands import ROOT, UNTIL_FOUND, command, environment, first_conclusive, need
+from tests.cli.commands import (
+    ROOT,
+    SLOW_START,
+    UNTIL_FOUND,
+    command,
+    environment,
+    first_conclusive,
+    need,
+)
 from tests.packages import need_file, need_programs
 
 pytestmark = [pytest.mark.systems, pytest.mark.netns]
@@ -52,7 +60,7 @@ def run(
         attempt = replace(spec, seed=seed, keep_going=False, time_limit_s=seconds)
         words = shlex.split(spec_command(attempt))[1:]
         done = subprocess.run(
-            command(*words, *more, "--json", "--out", str(folder)),
+            command(*words, SLOW_START, *more, "--json", "--out", str(folder)),
             env={**environment(), "PATH": path},
             cwd=ROOT,
             capture_output=True,

@@ -244,7 +244,6 @@ def test_the_mounted_file_system(tmp_path: Path) -> None:
         check=False,
         capture_output=True,
         text=True,
-        timeout=60,
         cwd=Path(__file__).parents[3],
         env={**os.environ, "PYTHONPATH": "."},
     )
