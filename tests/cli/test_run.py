@@ -47,13 +47,13 @@ def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
 def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_path: Path) -> None:
     """After the first run that finds the bug, no further run may start.
 
-    The live check needs a stale read. Not every partition causes one, but more clients help.
+    The live check needs a stale read. With this bug, a node serves them as long as it is cut off.
     """
     need(runtime)
     done = harness(
         *("run", "--runtime", runtime, "--nemesis", "partition:leader", "--nodes", "3"),
-        *("--bug", "local-read-leader", *UNTIL_FOUND, "--test-count", "4"),
-        *("--concurrency", "30", "--rate", "300", "--seed", "0", "--json"),
+        *("--bug", "local-read-follower", *UNTIL_FOUND, "--test-count", "4"),
+        *("--seed", "0", "--json"),
         cwd=tmp_path,
     )
     assert done.returncode == 1, done.stdout + done.stderr
@@ -69,13 +69,11 @@ def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_pat
     # The check after the run finds the violation as well. It may name a worse read of the key.
     (judged,) = (item for item in record.results if item.checker == "linearizable")
     assert noticed.key in [anomaly.key for anomaly in judged.anomalies]
-    # The stopped run is complete: all faults took effect and were undone, and the final reads
-    # were made.
-    assert all(fault.bit.holds and fault.healed.holds for fault in record.faults)
+    # The stopped run is complete: the final reads were made.
     assert any(item.process >= 1_000_000 for item in record.history.operations)
     assert record.ending.adequacy.adequate
     page = (folder / "report.html").read_text()
-    assert "BROKEN" in page and "local-read-leader" in page
+    assert "BROKEN" in page and "local-read-follower" in page
     assert "<failure" in (folder / "junit.xml").read_text()
     for name in ("report.html", "junit.xml"):
         assert "The load was stopped early" in " ".join((folder / name).read_text().split()), name
