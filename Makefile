@@ -41,9 +41,9 @@ test-slow: $(VENV)/.installed-dev
 test-systems: $(VENV)/.installed-dev
 	$(WAITING) -m 'systems and not soak' $(ARGS)
 
-# The tests of test-slow and test-systems, in two parts that can run at the same time.
+# The tests of test-slow, in two parts that can run at the same time.
 test-waiting: $(VENV)/.installed-dev
-	$(WAITING) -m '($(NODES) and not $(OTHER)) or (systems and not soak)' $(ARGS)
+	$(WAITING) -m '$(NODES) and not $(OTHER)' $(ARGS)
 
 test-computing: $(VENV)/.installed-dev
 	$(COMPUTING) -m '$(LONG) and not $(NODES) and not $(OTHER)' $(ARGS)
