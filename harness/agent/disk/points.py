@@ -1,0 +1,29 @@
+"""Names the places between a server's file operations, and orders the visits to them.
+
+Names have no counters or ids, so they are the same in the next run.
+"""
+
+from __future__ import annotations
+
+import re
+
+_NUMBERS = re.compile(
+    r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+",
+    re.IGNORECASE,
+)
+
+
+def pattern_of(path: str) -> str:
+    """A path without its numbers, such as ``wal/*.log``. The data folder itself is ``.``."""
+    return re.sub(r"\*(?:[-_.]?\*)+", "*", _NUMBERS.sub("*", path)) or "."
+
+
+def point_name(operation: str, previous: str = "", activity: str = "") -> str:
+    """The point before an operation: ``rename a.tmp, after sync a.tmp, during compact()``."""
+    parts = operation, previous and f"after {previous}", activity and f"during {activity}"
+    return ", ".join(filter(None, parts))
+
+
+def priority(visits: int, occurrences: int) -> tuple[int, int]:
+    """The sort key of a point. The least visited ones come first, and among them the rarest."""
+    return visits, occurrences
