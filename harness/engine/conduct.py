@@ -107,6 +107,8 @@ class PreparedRun:
     """The rehearsal of an earlier run, which replaces that of this run."""
     when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
     """Returns the run that takes over the started servers. So seeds can share a set-up."""
+    visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
+    """How often the earlier runs of a suite have visited each fault point, by its name."""
 
     @property
     def checkers(self) -> tuple[str, ...]:

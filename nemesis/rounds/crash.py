@@ -66,10 +66,10 @@ class CrashFault(RoundsFault):
     fault asks for calls and snapshots.
 
     Attributes:
-        how: ``kill``, ``power``, or ``mixed`` for both.
+        how: ``kill``, ``power``, or ``mixed`` and ``every`` for both.
     """
 
-    how: Literal["kill", "power", "mixed"]
+    how: Literal["kill", "power", "mixed", "every"]
     round_ms: Ms
 
     def __post_init__(self) -> None:
@@ -89,10 +89,10 @@ class CrashFault(RoundsFault):
             rng = derive(self.seed, f"node/{place}")
             self.tasks.append(asyncio.create_task(self._crash_repeatedly(context, node, rng)))
         self.tasks.append(asyncio.create_task(self._provoke(context)))
-        what = {"kill": "SIGKILL", "power": "power lost", "mixed": "SIGKILL or power lost"}
+        what = {"kill": "SIGKILL", "power": "power lost"}.get(self.how, "SIGKILL or power lost")
         data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
         effects = having(self.nodes, Effect.INTERRUPTED)
-        return Resolved(f"{what[self.how]} between two file operations", data, effects=effects)
+        return Resolved(f"{what} between two file operations", data, effects=effects)
 
     async def _provoke(self, context: FaultContext) -> None:
         rng = derive(self.seed, "provoke")
@@ -119,7 +119,7 @@ class CrashFault(RoundsFault):
             if point is None:
                 await asyncio.sleep(REAL_POLL_S if context.seen.sets_pace else POLL_S)
                 continue
-            power = self.how == "power" or (self.how == "mixed" and rng.random() < 0.5)
+            power = self.how == "power" or (self.how != "kill" and rng.random() < 0.5)
             await shielded(self._crash(context, node, point, power=power))
             await asyncio.sleep(log_uniform(rng, 1, LONGEST_DOWN_MS) / 1000)
             if context.seen.sets_pace and not self.over and rng.random() < UNUSED:
@@ -218,6 +218,7 @@ class Crash(Family):
         "mixed": Variant("servers are killed or lose their power", every_second=True),
         "kill": Variant("servers are killed between two file operations"),
         "power": Variant("servers lose their power between two file operations"),
+        "every": Variant("every crash point, and with one node every crash state", by_name=True),
     }
 
     def draw(self, draft: Draft) -> dict[str, Value]:
