@@ -199,7 +199,7 @@ async def started(spec: RunSpec) -> AsyncIterator[Cluster]:
         request = Provision(secrets.token_hex(4), spec.node_names, homes, spec.firewall, target)
         async with system.runtime.provision(request) as nodes, releasing(nodes, target):
             await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
-            made = Cluster(nodes, target, system.caller, spec.recovery_timeout_s)
+            made = Cluster(nodes, target, system.callable, spec.recovery_timeout_s)
             try:
                 yield made
             finally:

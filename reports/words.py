@@ -213,7 +213,7 @@ def spec_command(spec: RunSpec) -> str:
         if declared.name == "yes" or (declared.name == "nodes" and spec.hosts):
             continue  # A copied command must ask again. The hosts are the nodes.
         derived = declared.name == "target" and (spec.client or spec.sql)
-        derived = derived or (declared.name == "client" and value == spec.workload)
+        derived = derived or (declared.name == "client" and value in (spec.workload, spec.embedded))
         # Only a time limit that the user has set applies to a consumer group.
         is_promise = declared.name == "recovery_timeout_s" and declared.name in spec.given
         if not derived and (option.always or is_promise or value != declared.default):

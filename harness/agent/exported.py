@@ -120,7 +120,7 @@ class Exported(Agent):
         container.root = self._new_root(container.service)
         return await self._do_fill(node)
 
-    def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
+    async def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
         def start() -> None:
             skew = self._clock(node).before_exec() if node in self._machines else None
             self._first[node] = self._containers[node].start(argv, env, self._outputs[node], skew)

@@ -28,7 +28,7 @@ from harness.agent.network.client_network import ClientNetwork
 from harness.agent.network.links import OBSERVERS, Links
 from harness.agent.network.probes import Probes
 from harness.agent.network.sockets import ServerSockets
-from harness.agent.servers import limits, processes
+from harness.agent.servers import forks, limits, processes
 from harness.agent.servers.cgroups import PREFIX
 from harness.agent.tools import NotRunning, Refused, ToolFailed, log
 
@@ -66,7 +66,8 @@ class Agent:
         self._bridge = bridge
         self._channel = channel
         self._machines: dict[str, Machine] = {}
-        self._first: dict[str, subprocess.Popen[bytes]] = {}
+        self._fork_servers: dict[str, forks.ForkServer] = {}
+        self._first: dict[str, subprocess.Popen[bytes] | forks.Fork] = {}
         """The first process of each server that the agent has started."""
         self._probes = Probes()
         self._links: Links | None = None
@@ -399,7 +400,7 @@ class Agent:
 
     # -- servers ---------------------------------------------------------------------------------
 
-    def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
+    async def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
         """Starts a server in the node's home, with output to ``log.txt``.
 
         Only with ``cluster``. Returns its ``pid``.
@@ -407,6 +408,12 @@ class Agent:
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
         skew = self._clock(node).before_exec()
+        if env.get(forks.VARIABLE) == "1" and node in self._first and skew is None:
+            if node not in self._fork_servers:
+                self._fork_servers[node] = forks.ForkServer(self._machine(node), argv, env)
+            if fork := await self._fork_servers[node].fork():
+                self._first[node] = fork
+                return {"pid": fork.pid}
         pid = processes.spawn(self._machine(node), argv, env, skew)
         self._first[node] = processes.child_of(pid)
         return {"pid": pid}

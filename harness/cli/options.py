@@ -17,7 +17,7 @@ from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 GROUPS = {
-    "Most used": ("compose", "client", "sql", "nemeses", "workload", "time_limit_s"),
+    "Most used": ("compose", "client", "embedded", "sql", "nemeses", "workload", "time_limit_s"),
     "System under test": (
         *("target", "containers", "server", "maelstrom", "upgrade", "nodes", "runtime"),
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),

@@ -138,11 +138,17 @@ class RunSpec:
     client: str = _field(
         "", "--client", "How to call your system: FILE.py with a class, or a command."
     )
+    embedded: str = _named(
+        "",
+        "--embedded",
+        "A library to test inside a node: FILE.py with a class that opens node.data, or a command "
+        "with {data}. Replaces --server and --client.",
+    )
     sql: str = _named(
         "",
         "--sql",
         "The URL of a SQL database, such as postgresql://app:secret@{address:5432}/shop or "
-        "sqlite:///test.db. Replaces --client.",
+        "sqlite:///{data}/test.db. Replaces --client.",
     )
     sql_replica: str = _named(
         "", "--sql-replica", "The URL of a replica, which gets the transactions that only read."
@@ -347,6 +353,11 @@ class RunSpec:
     def is_remote(self) -> bool:
         """Whether the nodes are on other machines."""
         return bool(self.hosts or self.kubernetes)
+
+    @property
+    def is_embedded(self) -> bool:
+        """Whether the system is a library that runs inside a node."""
+        return bool(self.embedded) or "{data}" in self.sql.partition(":///")[2].partition("?")[0]
 
     @property
     def node_names(self) -> tuple[str, ...]:

@@ -113,6 +113,12 @@ class TargetTraits(_Traits):
     def reseed(self, seed: int) -> None:
         """Gives later clients another seed, because runs can share a set-up."""
 
+    def forget_set_up(self, forget: bool = True) -> None:
+        """Lets the next ``await_ready`` repeat the set-up, because a disk is in an earlier state.
+
+        With False, the set-up counts as done again.
+        """
+
 
 class RuntimeTraits(_Traits):
     """The optional members of a runtime."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import importlib.util
 import inspect
 import sys
 import traceback
@@ -10,7 +11,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from harness.core.errors import HarnessError, UsageError
 
@@ -24,6 +25,48 @@ _modules: set[str] = set()
 
 class Mistake(UsageError):
     """The user's code is wrong. Details, such as a traceback, follow the message's first line."""
+
+
+class Origin(NamedTuple):
+    """What a traceback shows. An exception from another process has it as ``harness_origin``."""
+
+    place: str
+    is_raised_by_user: bool
+    is_typo: bool
+    details: str
+
+    @classmethod
+    def of(cls, error: BaseException) -> Origin:
+        place = place_of(error)
+        return cls(place, is_raised_by_user(error), is_typo(error), place and _details(error))
+
+
+def _origin(error: BaseException) -> Origin | None:
+    return vars(error).get("harness_origin")
+
+
+def import_file(file: str, what: str) -> ModuleType:
+    """Imports a file of the user.
+
+    Raises:
+        UsageError: there is no such file, or it cannot be imported.
+    """
+    path = Path(file).resolve()
+    if not path.is_file():
+        raise UsageError(f"{what} {file}: There is no such file.")
+    name = f"harness_file_{path.stem}"
+    add_user_module(name)
+    spec = importlib.util.spec_from_file_location(name, path)
+    assert spec is not None
+    assert spec.loader is not None
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    if str(path.parent) not in sys.path:
+        sys.path.append(str(path.parent))  # so that it can import files beside it
+    try:
+        spec.loader.exec_module(module)
+    except (Exception, SystemExit) as error:  # the import runs code of the user
+        raise mistake(error, f"{what} {file}") from error
+    return module
 
 
 def add_user_module(name: str) -> None:
@@ -104,6 +147,8 @@ def _misfit(error: BaseException) -> str:
 
 def place_of(error: BaseException) -> str:
     """The user's file and line that an exception came from. Empty if there is none."""
+    if origin := _origin(error):
+        return origin.place
     if isinstance(error, SyntaxError) and error.filename and error.filename.endswith(".py"):
         return f"{Path(error.filename).name}, line {error.lineno}"
     places = [_place(frame.f_code, line) for frame, line in _frames(error) if _is_users(frame)]
@@ -112,12 +157,16 @@ def place_of(error: BaseException) -> str:
 
 def is_raised_by_user(error: BaseException) -> bool:
     """Whether the user's own code raised an exception, and no library that it called."""
+    if origin := _origin(error):
+        return origin.is_raised_by_user
     frames = _frames(error)
     return _is_users(frames[-1][0]) if frames else bool(_misfit(error))
 
 
 def is_typo(error: BaseException) -> bool:
     """Whether the user's code has a wrong name or signature, which no fault can explain."""
+    if origin := _origin(error):
+        return origin.is_typo
     if not is_raised_by_user(error):
         return False
     if not (frames := _frames(error)) or isinstance(error, ImportError):
@@ -161,11 +210,16 @@ def with_place(error: BaseException) -> str:
 
 def mistake(error: BaseException, lead: str = "Your code has a mistake") -> Mistake:
     """Describes an exception. The traceback begins where the harness called the user's code."""
+    return Mistake(f"{lead}: {with_place(error)}\n{_details(error)}")
+
+
+def _details(error: BaseException) -> str:
+    if origin := _origin(error):
+        return origin.details
     trace = traceback.TracebackException.from_exception(error)
     del trace.stack[: len(trace.stack) - len(_frames(error))]
     is_of_group = isinstance(error.__cause__, BaseExceptionGroup)  # It would repeat the error.
-    details = "".join(trace.format(chain=not is_of_group)).rstrip()
-    return Mistake(f"{lead}: {with_place(error)}\n{details}")
+    return "".join(trace.format(chain=not is_of_group)).rstrip()
 
 
 def blamed(error: Exception) -> Exception:

@@ -156,6 +156,7 @@ class Dialect:
     local_limits: tuple[str, ...] = ()
     ask_version: str = ASK_VERSION
     ask_read_only: str = ""
+    checkpoint: str = "CHECKPOINT"
     ask_file: str = ""
     ask_level: tuple[str, ...] = ()
     lock: tuple[str, ...] = ()
@@ -358,6 +359,7 @@ SQLITE = Dialect(
     table_missing=("no such table",),
     table_exists=("already",),
     ask_version="SELECT sqlite_version()",
+    checkpoint="PRAGMA wal_checkpoint(TRUNCATE)",
     ask_file="PRAGMA database_list",
     variables=("journal_mode", "synchronous"),
     ask_variable="PRAGMA {}",

@@ -11,14 +11,19 @@ from harness.core.errors import NodeFailure
 from harness.core.protocols import HasLeader, NodeStatus
 
 POLL_S = 0.05
+FIRST_POLL_S = 0.004
 STATUS_S = 1.0
 
 Serves: TypeAlias = Callable[[str], Awaitable[str]]
 """Tests whether a node serves a request that needs a quorum. Returns the problem, or ""."""
 
 
-async def await_ready(problem: Callable[[], Awaitable[str]], timeout_s: float) -> None:
+async def await_ready(
+    problem: Callable[[], Awaitable[str]], timeout_s: float, pause_s: float = POLL_S
+) -> None:
     """Waits until the cluster is ready, which means that ``problem`` returns an empty text.
+
+    The pauses between the attempts grow from ``pause_s`` to :data:`POLL_S`.
 
     Raises:
         NodeFailure: this did not happen in time. The message has the last problem.
@@ -26,8 +31,9 @@ async def await_ready(problem: Callable[[], Awaitable[str]], timeout_s: float) -
     last = "no answer"
     try:
         async with asyncio.timeout(timeout_s):
-            while last := await problem():  # noqa: ASYNC110
-                await asyncio.sleep(POLL_S)
+            while last := await problem():
+                await asyncio.sleep(pause_s)
+                pause_s = min(1.5 * pause_s, POLL_S)
     except TimeoutError:
         raise NodeFailure(f"the cluster is not ready after {timeout_s:g} s: {last}") from None
 

@@ -39,7 +39,6 @@ def spawn(
     Raises:
         OSError: the program or the node's home does not exist.
     """
-    base = {"PATH": os.environ.get("PATH", os.defpath), "LANG": "C.UTF-8"}
     with (machine.home / LOG).open("ab") as log, in_netns(machine.netns):
         child = subprocess.Popen(
             argv,
@@ -47,11 +46,17 @@ def spawn(
             stdout=log,
             stderr=subprocess.STDOUT,
             cwd=machine.home,
-            env={**base, "HOME": str(machine.home), **env},
+            env=environment(machine, env),
             start_new_session=True,
             preexec_fn=before_exec,  # noqa: PLW1509
         )
     return reap_later(child).pid
+
+
+def environment(machine: Machine, own: Mapping[str, str]) -> dict[str, str]:
+    """All environment variables of a server."""
+    path = os.environ.get("PATH", os.defpath)
+    return {"PATH": path, "LANG": "C.UTF-8", "HOME": str(machine.home), **own}
 
 
 def reap_later(child: subprocess.Popen[bytes]) -> subprocess.Popen[bytes]:

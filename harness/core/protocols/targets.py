@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import Any, Protocol, runtime_checkable
@@ -46,6 +46,9 @@ class TargetOptions:
         external: whether the servers are in the user's containers or on other machines.
         outlives_run: whether the servers still run after the run.
         application: the user's own operations, if they are the workload.
+        client_processes: also an option of :class:`~harness.core.plan.RunSpec`.
+        host: gives the command of the server, if the system is an embedded library.
+        restores_disks: whether the data of another run with the same plan may be put on the disks.
     """
 
     bugs: tuple[str, ...] = ()
@@ -72,6 +75,9 @@ class TargetOptions:
     outlives_run: bool = False
     sql_variety: tuple[str, ...] = ()
     application: Application | None = None
+    client_processes: int = 0
+    host: Callable[[Place], ServerSpec] | None = None
+    restores_disks: bool = False
 
 
 @dataclass(frozen=True, slots=True)

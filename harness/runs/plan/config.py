@@ -110,7 +110,7 @@ def overridden(
     """
     found = {**shared, **own}
     target = str(found.get("target"))
-    calls = [it for it in ("client", "sql") if found.get(it)]
+    calls = [it for it in ("client", "sql", "embedded") if found.get(it)]
     is_other = own.get("target") and target != shared.get("target") and not named
     # Without servers, the reference Raft is not taken for a name, so ``check_options`` refuses it.
     may_be_name = target != REFERENCE or any(map(found.get, STARTS))
@@ -141,7 +141,11 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
     if not described and (file.get("runtime") == "sim" or file.get("bug")):
         described = {"target": REFERENCE}
     if described and not given.items() <= described.items():
-        if own.get("client") or own.get("sql") or given.keys() & {"target", "maelstrom"}:
+        if (
+            own.get("client")
+            or own.get("sql")
+            or given.keys() & {"target", "maelstrom", "embedded"}
+        ):
             # The file's workload, nodes and runtime would not fit this other system.
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
@@ -155,7 +159,7 @@ def _system(options: Mapping[str, Any]) -> dict[str, str]:
     found = {
         name: ",".join(texts(options[name], joined=False)) for name in SYSTEMS if options.get(name)
     }
-    if "{" in found.get("sql", "").replace("${", "") or found.keys() & {*STARTS}:
+    if re.search(r"(?<!\$)\{(?!data\})", found.get("sql", "")) or found.keys() & {*STARTS}:
         found.pop("sql", None)  # The URL is only the way to call the nodes.
     if "compose" in found:
         found["compose"] = str(Path(found["compose"]).resolve())
@@ -275,7 +279,8 @@ def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[s
     for key, value in entries:
         if key not in KEYS:
             raise UsageError(f"{path}: {unknown('key', key, KEYS)}")
-        if key in PATHS or (KEYS[key] == "workload" and names_an_application(str(value))):
+        is_path = key in PATHS or (KEYS[key] == "embedded" and plugins.names_a_class(str(value)))
+        if is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
             value = str(path.parent / str(value))
         elif KEYS[key] in OF_THE_COMMAND:
             value = str(value)  # The command parses it like an argument.

@@ -19,7 +19,7 @@ DETAILS = {
 }
 """The options that name other machines, each with the options that have no meaning without it."""
 
-STARTS = (*DETAILS, "compose", "containers", "server")
+STARTS = (*DETAILS, "compose", "containers", "server", "embedded")
 """Options that provide the nodes of a system."""
 MACHINE_OPTIONS = (*DETAILS, *DETAILS["hosts"], *DETAILS["kubernetes"], "containers")
 """The options that say which machines and which running servers are meant."""
@@ -73,6 +73,8 @@ def check_options(spec: RunSpec) -> None:
     given = {name for name in spec.given if getattr(spec, name)}
     if spec.kubernetes:
         given.discard("containers")  # It only chooses among the containers of a Pod.
+    if spec.is_embedded:
+        _check_embedded(spec, given)
     for group, why in ONE_OF:
         for one, other in combinations((it for it in group if it in given), 2):
             raise Conflict.of(one, other, why)
@@ -96,3 +98,14 @@ def check_options(spec: RunSpec) -> None:
         raise Conflict(f"{FLAGS[name]} needs --runtime vm. Pass it, or remove {FLAGS[name]}.", name)
     if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")
+
+
+def _check_embedded(spec: RunSpec, given: set[str]) -> None:
+    own = "embedded" if spec.embedded else "sql"
+    others = given & {*STARTS, "client", "sql", "sql_replica", "maelstrom", "rejoin", "bugs"}
+    if spec.nodes != 1:
+        others.add("nodes")
+    if spec.runtime not in ("auto", "netns", VM):
+        others.add("runtime")
+    for name in sorted(others - {own}):
+        raise Conflict.of(own, name, "conflict, because a library runs alone in one netns node")

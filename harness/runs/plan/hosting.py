@@ -56,7 +56,8 @@ def flag_for(runtime: str) -> str:
 
 def is_unmanaged(spec: RunSpec) -> bool:
     """Whether the harness only calls the system."""
-    return spec.runtime == Unmanaged.name or bool(spec.sql and not _start_option(spec))
+    has_nodes = spec.is_embedded or _start_option(spec)
+    return spec.runtime == Unmanaged.name or bool(spec.sql and not has_nodes)
 
 
 def _start_option(spec: RunSpec) -> str:
@@ -104,6 +105,8 @@ class Hosting:
 
     def _servers(self) -> Servers:
         spec = self.spec
+        if spec.is_embedded:
+            return Servers.COMMAND
         if is_unmanaged(spec) or not all(it.dialect.port for it in self.urls):
             self._check_unmanaged()
             return Servers.UNMANAGED
@@ -131,5 +134,9 @@ class Hosting:
             )
         if spec.nemeses or spec.runtime not in ("auto", Unmanaged.name):
             what = "--nemesis" if spec.nemeses else "--runtime"
-            advice = "Remove it" if in_file else f"{NEEDS_NODES}, or remove it"
+            advice = (
+                "Remove it, or put the file in {data}/"
+                if in_file
+                else f"{NEEDS_NODES}, or remove it"
+            )
             raise UsageError(f"{what} needs nodes that the harness controls. {advice}.")

@@ -99,7 +99,12 @@ def _with_test(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
     if names_an_application(spec.workload):
         file, colon, name = spec.workload.partition(":")
         spec = replace(spec, workload=change(file) + colon + name)
-    return replace(spec, client=client, plugins=tuple(map(change, spec.plugins)))
+    return replace(
+        spec,
+        client=client,
+        embedded=spec.embedded and client,
+        plugins=tuple(map(change, spec.plugins)),
+    )
 
 
 def _command(command: str, change: Callable[[str], str]) -> str:

@@ -31,6 +31,12 @@ FIELDS: Mapping[str, Field[Any]] = {
 }
 """Maps each flag, such as ``--time-limit``, to its field of :class:`RunSpec`."""
 
+_WORKLOADS = {
+    **dict.fromkeys(("write", "put"), "register"),
+    "add": "set", "append": "append", "enqueue": "queue", "transfer": "bank", "poll": "log",
+}
+"""The default workload of an embedded class, by the first of these methods that it has."""
+
 TYPES = get_type_hints(RunSpec)
 
 
@@ -69,6 +75,9 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
     if isinstance(values.get("nodes"), tuple):
         values |= {"nodes": len(values["nodes"]), "names": values["nodes"]}
     spec = RunSpec(**values, given=given)
+    if spec.is_embedded:
+        defaults = {"nodes": 1, "nemeses": ("kill", "power"), "client": spec.embedded}
+        spec = RunSpec(**defaults | values, given=given)
     learn_secrets(spec)  # An error in the user's files may quote them.
     spec = _with_defaults(_with_application(spec))
     if not spec.time_limit_s:
@@ -98,11 +107,18 @@ def _with_defaults(spec: RunSpec) -> RunSpec:
             spec.sql or spec.isolation or has_only_transactions(plugins.client(spec.client))
         ):
             spec = replace(spec, workload=LIST_APPEND)
+        elif "workload" not in spec.given and spec.embedded:
+            spec = replace(spec, workload=_fitting_workload(plugins.client(spec.embedded)))
     if "nemeses" not in spec.given and is_unmanaged(spec):
         spec = replace(spec, nemeses=())
     return replace(
         spec, sql=without_password(spec.sql), sql_replica=without_password(spec.sql_replica)
     )
+
+
+def _fitting_workload(client: type | str) -> str:
+    fitting = (name for method, name in _WORKLOADS.items() if hasattr(client, method))
+    return next(fitting, "register")
 
 
 def parse(field: Field[Any], value: Any) -> Any:

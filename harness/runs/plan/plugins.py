@@ -6,13 +6,10 @@ checkers are in :data:`harness.checker.checks.registry.CHECKERS`.
 
 from __future__ import annotations
 
-import importlib.util
 import os
-import sys
 from dataclasses import replace
 from functools import cache
 from importlib.metadata import EntryPoint
-from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -27,7 +24,7 @@ from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
 from harness.core.protocols import Checker, Nemesis
 from harness.core.traits import CheckerTraits
-from harness.core.user_code import add_user_class, add_user_module, mistake
+from harness.core.user_code import add_user_class, add_user_module, import_file, mistake
 from harness.target.adapters.custom.user_client import has_only_transactions, has_operations
 from harness.workloads.application import workload_of
 from harness.workloads.definitions import define_functions
@@ -93,7 +90,7 @@ def plug_in(file: str) -> dict[str, Any]:
         UsageError: there is no such file, it cannot be imported, or it has no class of these kinds.
     """
     found: dict[str, Any] = {}
-    module = _import(file, "plug-in")
+    module = import_file(file, "plug-in")
     models = {it.name: it for it in vars(module).values() if isinstance(it, Model)}
     registry.PLUGGED.update(models)
     for made in _classes_in(module):
@@ -129,30 +126,6 @@ def is_known_system(name: str) -> bool:
     return name != "custom" and name in {*found("targets"), *PLUGGED["targets"]}
 
 
-def _import(file: str, what: str) -> ModuleType:
-    """Imports a file of the user.
-
-    Raises:
-        UsageError: there is no such file, or it cannot be imported.
-    """
-    path = Path(file).resolve()
-    if not path.is_file():
-        raise UsageError(f"{what} {file}: There is no such file.")
-    name = f"harness_file_{path.stem}"
-    add_user_module(name)
-    spec = importlib.util.spec_from_file_location(name, path)
-    assert spec is not None
-    assert spec.loader is not None
-    module = sys.modules[name] = importlib.util.module_from_spec(spec)
-    if str(path.parent) not in sys.path:
-        sys.path.append(str(path.parent))  # so that it can import files beside it
-    try:
-        spec.loader.exec_module(module)
-    except (Exception, SystemExit) as error:  # the import runs code of the user
-        raise mistake(error, f"{what} {file}") from error
-    return module
-
-
 def _classes_in(module: ModuleType) -> list[Any]:
     """The classes that a file defines."""
     classes = (it for it in vars(module).values() if isinstance(it, type))
@@ -177,7 +150,7 @@ def client(text: str) -> type | str:
     file, _, name = text.partition(":")
     if text in CLIENT_CLASSES or not names_a_class(text):
         return CLIENT_CLASSES.get(text, text)
-    classes: dict[str, type] = {it.__name__: it for it in _classes_in(_import(file, "client"))}
+    classes: dict[str, type] = {it.__name__: it for it in _classes_in(import_file(file, "client"))}
     if name in classes:
         return classes[name]
     # A client for harness.cluster() may have only methods of its own.
@@ -212,7 +185,9 @@ def application(workload: str) -> Application | None:
     if workload in CLIENT_CLASSES:
         return Application(CLIENT_CLASSES[workload])
     file, _, name = workload.partition(":")
-    able = {it.__name__: it for it in _classes_in(_import(file, "workload")) if is_application(it)}
+    able = {
+        it.__name__: it for it in _classes_in(import_file(file, "workload")) if is_application(it)
+    }
     if not able:
         raise UsageError(f"workload {file}: No class has a method with @harness.operation.")
     if name and name not in able:

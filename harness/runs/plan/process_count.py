@@ -25,6 +25,8 @@ def process_count(spec: RunSpec, system: System, workload: Workload) -> int:
     Raises:
         UsageError: ``--client-processes`` asks for several, but these clients need one.
     """
+    if spec.is_embedded:  # The option counts the processes in the node.
+        return 1
     if spec.client_processes > 1 and (reason := _needs_one(spec, system, workload)):
         raise UsageError(f"--client-processes does not work here, because {reason}. Remove it.")
     if spec.client_processes:

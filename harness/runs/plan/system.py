@@ -58,6 +58,7 @@ from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.application import client_class
 from harness.target.adapters.custom.user_client import is_sql_client
+from harness.target.adapters.embedded.proxy import embedded
 from harness.target.adapters.sql.application import ApplicationTarget
 from harness.target.adapters.sql.target import SqlTarget
 from harness.workloads.definitions import probe_of
@@ -81,6 +82,7 @@ class System(Hosting):
     Attributes:
         spec: the options, with all that follows from them without a look at a machine.
         caller: the class or the command of ``--client``, or an empty text.
+        callable: the same, but for an embedded class its proxy.
         application: the user's own operations, if they are the workload.
     """
 
@@ -95,7 +97,7 @@ class System(Hosting):
         app = self.application = WorkloadTraits.of(workload).application
         is_own = spec.client == spec.workload
         self.caller = app.kind if app and is_own else plugins.client(spec.client)
-        self.client = self._client()
+        self.client, self._own_caller = self._client(), self.caller
         if app and self.client is ClientKind.CLASS:
             self.caller = client_class(app, cast(type, self.caller))
         model = getattr(workload, "model", None)
@@ -138,6 +140,8 @@ class System(Hosting):
         found: dict[str, Any] = levels(spec, model, is_sql=self.client is ClientKind.SQL)
         if self.servers is Servers.UNMANAGED:
             found |= {"runtime": Unmanaged.name, "nodes": len(spec.names) or 1}
+        if spec.is_embedded and spec.runtime == "auto":
+            found["runtime"] = "netns"
         if self.client is ClientKind.MAELSTROM:
             # These are Maelstrom's names for nodes and for registers.
             found["names"] = spec.names or tuple(f"n{number}" for number in range(spec.nodes))
@@ -180,7 +184,12 @@ class System(Hosting):
             external=bool(self.remote) or self.servers.are_external,
             outlives_run=self.servers.outlive_run,
             application=self.application,
+            client_processes=min(spec.client_processes, spec.concurrency),
+            restores_disks=self._restores_disks,
         )
+        if spec.is_embedded:
+            options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)
+        self.callable = options.client
         target: Target = kind(options)
         check_isolation(spec, target, model)
         if (spec.actions or spec.rejoin) and not operator_of(target):
@@ -191,6 +200,11 @@ class System(Hosting):
             found = Containers(spec.compose, names, spec.upgrade, spec.data)
             cast(ExternalContainers, target).containers = found
         return target
+
+    @property
+    def _restores_disks(self) -> bool:
+        is_searched = self.spec.is_embedded or "crash:every" in self.spec.nemeses
+        return is_searched and not self.servers.outlive_run
 
     @property
     def promise(self) -> str:
@@ -258,7 +272,8 @@ class System(Hosting):
     def notes(self, nodes: Sequence[str]) -> Iterator[str]:
         """What was chosen automatically, and why."""
         spec, runtime = self.spec, self.runtime
-        yield f"runtime {self.picked.why}"
+        if not spec.is_embedded:
+            yield f"runtime {self.picked.why}"
         is_name = "target" in spec.given and (self.caller or self.urls)
         if is_name and plugins.is_known_system(spec.target):
             yield f"target {spec.target} is only a name here: its client and servers are not used"

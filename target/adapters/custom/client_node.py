@@ -73,6 +73,11 @@ class Node:
         return next(found, self.name + OR_PEER)
 
     @property
+    def data(self) -> str:
+        """The folder for the files of an embedded library."""
+        raise UsageError("node.data exists only inside a node. Pass the class as --embedded.")
+
+    @property
     def host(self) -> str:
         """The node's address in the cluster's network, by which the other nodes know it."""
         return self._members()[0]

@@ -52,7 +52,11 @@ class Steps(list[tuple[Any, ...]]):
     def __init__(self, call: Call, pauses: Pauses) -> None:
         steps = as_steps(call.value)
         super().__init__([it[:2] if it[0] in _WITHOUT_VALUE else it for it in steps])
-        self._pauses = pauses
+        self._call, self._pauses = call, pauses
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # With a copy of the generator, each transaction would have the same pauses.
+        return Steps, (self._call, Pauses(self._pauses.longest_s, Random(self._pauses.draw())))
 
     def __iter__(self) -> Iterator[tuple[Any, ...]]:
         return self._with_pauses() if self._pauses.longest_s else iter(self[:])

@@ -52,6 +52,7 @@ from harness.target.adapters.custom.user_client import (
     has_operations,
 )
 from harness.target.adapters.readiness import (
+    FIRST_POLL_S,
     STATUS_S,
     await_ready,
     log_tail,
@@ -145,7 +146,7 @@ class CustomTarget:
         self._needs_set_up = hasattr(self._client, "set_up_cluster")
         self._asks_program = isinstance(self._client, str)
         """Whether it is still unknown if the client program can name the leader."""
-        self.inherits_environment = bool(options.server)
+        self.inherits_environment = bool(options.server or options.host)
         self._errors = ClientErrors()
         self._pool = ProgramPool(str(self._client), options)
         self._exits = 0
@@ -185,6 +186,8 @@ class CustomTarget:
 
     def server(self, place: Place) -> ServerSpec:
         """The command that starts a node."""
+        if self._options.host:
+            return self._options.host(place)
         argv = expand(self._server, place) if self._server else ()
         files = self.files(place) if self._server == self.command else {}
         if not files:
@@ -252,6 +255,10 @@ class CustomTarget:
         """Gives later clients another seed, because runs can share a set-up."""
         self._options = replace(self._options, seed=seed)
 
+    def forget_set_up(self, forget: bool = True) -> None:
+        """See :class:`~harness.core.traits.TargetTraits`."""
+        self._needs_set_up = forget and hasattr(self._client, "set_up_cluster")
+
     def _node(self, cluster: Cluster, name: str) -> Node:
         return Node(name, cluster, self._options.isolation)
 
@@ -291,7 +298,7 @@ class CustomTarget:
                     if not await problem():
                         return
         try:
-            await await_ready(problem, timeout_s)
+            await await_ready(problem, timeout_s, FIRST_POLL_S)
         except NodeFailure as failure:
             if isinstance(self._client, str) and not (self._pool.has_answered or self._exits):
                 hint = "The client printed no answer. Flush each line, or raise --ready-timeout."
@@ -385,7 +392,8 @@ class CustomTarget:
             return True, ""
         if call.function.method:  # An application's key can be set up only once.
             call = Call(call.f, f"ready-{secrets.token_hex(4)}", call.value)
-        f, writes = call.f, call in PROBES and "write" in functions
+        # After a restart, the first write must be one that the history records.
+        f, writes = call.f, call in PROBES and "write" in functions and not self._errors.has_started
         async with self._new_client(cluster, node) as client:
             done = await client.invoke(call, limit_s)
             answered = client.answered

@@ -247,7 +247,7 @@ class Instance(Closing):
         self._object: Any = None
         self._closing: asyncio.Task[None] | None = None
         self._closed = False
-        self._thread = None if _is_async(kind) else ClientThread(node)
+        self._thread = None if is_async(kind) else ClientThread(node)
 
     async def make(self) -> None:
         """Creates the object of the user's class, unless it exists."""
@@ -288,11 +288,11 @@ class Instance(Closing):
     async def _run(self, act: Callable[[], Any], spare: ClientThread | None = None) -> Any:
         thread = self._thread or spare
         if thread is None:
-            return await on_loop(self._node.loop, lambda: _result_of(act))
+            return await on_loop(self._node.loop, lambda: result_of(act))
         answer = await thread.run(act)
         if type(answer) in _DATA or not inspect.isawaitable(answer):
             return answer
-        return await on_loop(self._node.loop, lambda: _result_of(lambda: answer))
+        return await on_loop(self._node.loop, lambda: result_of(lambda: answer))
 
     async def close(self) -> None:
         """Waits for the current method, calls the object's ``close``, and ends the thread.
@@ -323,7 +323,7 @@ class Instance(Closing):
         self._closing = asyncio.create_task(self.close())
 
 
-async def _result_of(act: Callable[[], Any]) -> Any:
+async def result_of(act: Callable[[], Any]) -> Any:
     """Calls a function, and awaits its result if necessary."""
     try:
         answer = act()
@@ -400,7 +400,8 @@ def _was_refused(error: BaseException | None) -> bool:
     return False
 
 
-def _is_async(kind: Callable[[Node], Any]) -> bool:
+def is_async(kind: Callable[[Node], Any]) -> bool:
+    """Whether the operations of a class are coroutines."""
     tiers = (_on_one_key(), method_names(TXN))
     names = next((it for it in tiers if any(hasattr(kind, name) for name in it)), dir(kind))
     return any(inspect.iscoroutinefunction(getattr(kind, name, None)) for name in names)

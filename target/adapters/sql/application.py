@@ -166,6 +166,10 @@ class ApplicationTarget(SqlTarget):
         if methods or not inspect.signature(app.kind).parameters:
             raise UsageError(f"With SQL, {app.name} needs __init__(self, db), and no coroutines.")
 
+    def forget_set_up(self, forget: bool = True) -> None:
+        super().forget_set_up(forget)
+        self._needs_tables = forget and hasattr(self._app.kind, "set_up_cluster")
+
     async def _problem(self, cluster: Cluster) -> str:
         if (found := await super()._problem(cluster)) or not self._needs_tables:
             return found

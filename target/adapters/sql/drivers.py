@@ -10,12 +10,18 @@ from math import ceil
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Any
+from urllib.parse import parse_qsl
 
-from harness.core.errors import UsageError
+from harness.core.errors import UsageError, unknown
 from harness.target.adapters.custom.client_node import Address
 
 if TYPE_CHECKING:
     from harness.target.adapters.sql.url import Url
+
+_PRAGMAS = {
+    "journal_mode": ("wal", "delete", "truncate", "persist", "memory", "off", "mvcc"),
+    "synchronous": ("extra", "full", "normal", "off"),
+}
 
 
 @cache
@@ -33,14 +39,32 @@ def parameters_of(driver: str) -> frozenset[str]:
     return frozenset()
 
 
+def pragmas_in(query: str) -> dict[str, str]:
+    """The parameters of a file's URL. Raises UsageError, because SQLite ignores a wrong one."""
+    pragmas = dict(parse_qsl(query.lower(), keep_blank_values=True))
+    for name, value in pragmas.items():
+        if name not in _PRAGMAS:
+            raise unknown("parameter", name, _PRAGMAS)
+        if value not in _PRAGMAS[name]:
+            raise unknown(name, value, _PRAGMAS[name])
+    return pragmas
+
+
+def _with_pragmas(connection: Any, pragmas: Mapping[str, str]) -> Any:
+    for name, value in pragmas.items():
+        rows = connection.execute(f"PRAGMA {name} = {value}").fetchall()
+        if rows and value not in (rows[0][0], "wal"):  # Some file systems do not allow WAL.
+            raise UsageError(f"The database keeps {name}={rows[0][0]}. Change the URL.")
+    return connection
+
+
 def _sqlite(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     import sqlite3
 
-    is_new = not Path(url.database).exists()
-    connection = sqlite3.connect(url.database, timeout=1)
-    if is_new:  # The mode is stored in the file, so a file of the user keeps its own.
-        connection.execute("PRAGMA journal_mode = WAL")
-    return connection
+    # The mode is stored in the file, so a database of the user keeps its own.
+    is_new = not (Path(url.database).exists() and Path(url.database).stat().st_size)
+    pragmas = {"journal_mode": "wal", **url.settings} if is_new else url.settings
+    return _with_pragmas(sqlite3.connect(url.database, timeout=1), pragmas)
 
 
 def _duckdb(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
@@ -54,7 +78,7 @@ def _duckdb(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
 def _turso(url: Url, _addresses: Sequence[Address], _timeout_s: float) -> Any:
     import turso
 
-    return turso.connect(url.database)
+    return _with_pragmas(turso.connect(url.database), url.settings)
 
 
 def _psycopg(url: Url, addresses: Sequence[Address], timeout_s: float) -> Any:

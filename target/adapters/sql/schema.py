@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from itertools import cycle
+from math import inf
 
 from harness.core.errors import Failed, UsageError
 from harness.core.protocols import TargetOptions
@@ -18,7 +19,7 @@ from harness.sql.forms import Form
 from harness.sql.variety import Variety
 from harness.target.adapters.sql.calls import Critical, Transaction, table_for
 from harness.target.adapters.sql.session import Session, SqlError
-from harness.target.adapters.sql.table import COMPANIONS, OwnTable, with_index
+from harness.target.adapters.sql.table import COLUMNS, COMPANIONS, OwnTable, try_create, with_index
 
 WIDTH = 3
 """How many tables are in use at a time."""
@@ -46,7 +47,9 @@ class Schema:
         if "all" in options.sql_variety and derive(options.seed, "sql/wide").random() < 0.5:
             self.wanted -= {variety.WIDE_ROWS}.difference(options.sql_variety)
         table = table_for(options.workload, options.model)
-        self.own = OwnTable(table._replace(is_wide=variety.WIDE_ROWS in self.wanted))
+        # Only a database that outlives the run can have another run with the same seed.
+        owner = 0 if options.outlives_run else derive(options.seed, "sql/owner").getrandbits(62)
+        self.own = OwnTable(table._replace(is_wide=variety.WIDE_ROWS in self.wanted), owner)
         self._width = WIDTH if variety.TABLES in self.wanted else 1
         self._others: list[Table] = []
         self._to_drop: set[str] = set()
@@ -60,7 +63,7 @@ class Schema:
             indexes, clock = cycle(self._indexes(session.dialect)), asyncio.get_running_loop().time
             self.own.table = self.own.table._replace(secondary=next(indexes))
             number = self._width * (GENERATIONS if variety.FRESH_TABLES in self.wanted else 1)
-            deadline = clock() + CREATION_S
+            deadline = clock() + (inf if self._options.restores_disks else CREATION_S)
             while len(self._others) + 1 < number and clock() < deadline:
                 name = self.own.companions[len(self._others)]
                 table = self.own.table._replace(name=name, secondary=next(indexes))
@@ -69,6 +72,13 @@ class Schema:
                 self._to_drop.add(name)
                 await session.execute(session.dialect.create(table))
                 self._others.append(await with_index(session, table))
+        await self.own.create(session)
+
+    async def restore(self, session: Session) -> None:
+        """Creates what is missing of the tables, and keeps all data."""
+        for table in (*self._others, self.own.table):
+            await try_create(session, table, *(COLUMNS if table is self.own.table else ()))
+            await with_index(session, table)
         await self.own.create(session)
 
     def _indexes(self, dialect: Dialect) -> list[str]:

@@ -210,15 +210,16 @@ class Session:
             self._socket = self._opened.enter_context(
                 socket.socket(fileno=os.dup(connection.fileno()))
             )
-        modules = [it.__module__.partition(".")[0].lstrip("_") for it in type(connection).__mro__]
+        modules = getattr(connection, "driver_modules", None) or modules_of(connection)
         styles = {it: getattr(sys.modules.get(it), "paramstyle", "") for it in modules}
         driver = next((it for it in modules if styles[it] in _MARKS), modules[0])
         self.paramstyle = styles[driver] if styles[driver] in _MARKS else self.paramstyle
+        if embedded := dialect_of_library(modules):  # Only a node may have imported the driver.
+            self.paramstyle = "qmark"
         self.driver = f"{driver} {_version_of(driver)}".strip()
         if hasattr(connection, "prepare_threshold"):
             connection.prepare_threshold = None  # Prepared statements would stay in a pool.
         connection.commit()  # ``connect`` may have begun a transaction with its own settings
-        embedded = dialect_of_library(modules)
         if embedded and embedded.cursor_connects:
             self._cursor = connection
         else:
@@ -268,20 +269,7 @@ class Session:
             if isinstance(error, UsageError):
                 raise
             raise mistake(error, HAS_A_MISTAKE) from None
-        if hasattr(made, "raw_connection"):  # an engine of SQLAlchemy
-            made = made.raw_connection()
-        if hasattr(made, "dbapi_connection"):  # a connection of its pool
-            made.detach()
-            self._opened.callback(made.close)
-            made = made.dbapi_connection
-        if inspect.iscoroutine(made):
-            made.close()
-        if not hasattr(made, "cursor") or inspect.iscoroutinefunction(made.commit):
-            raise UsageError(
-                f"The client's connect() returned {type(made).__name__}. Return a connection of a "
-                "DB-API driver that does not use asyncio, or define transaction(ops)."
-            )
-        return made
+        return connection_of(made, self._opened)
 
     def _ask_dialect(self) -> Dialect:
         try:
@@ -294,6 +282,29 @@ class Session:
         if found is None:
             raise _no_sql(f"the database {server!r}")
         return found
+
+
+def connection_of(made: Any, opened: ExitStack) -> Any:
+    """The DB-API connection in a result of ``connect()``. Raises UsageError if there is none."""
+    if hasattr(made, "raw_connection"):  # an engine of SQLAlchemy
+        made = made.raw_connection()
+    if hasattr(made, "dbapi_connection"):  # a connection of its pool
+        made.detach()
+        opened.callback(made.close)
+        made = made.dbapi_connection
+    if inspect.iscoroutine(made):
+        made.close()
+    if not hasattr(made, "cursor") or inspect.iscoroutinefunction(made.commit):
+        raise UsageError(
+            f"The client's connect() returned {type(made).__name__}. Return a connection of a "
+            "DB-API driver that does not use asyncio, or define transaction(ops)."
+        )
+    return made
+
+
+def modules_of(connection: object) -> list[str]:
+    """The packages that define the class of a connection and its bases."""
+    return [kind.__module__.partition(".")[0].lstrip("_") for kind in type(connection).__mro__]
 
 
 def _no_sql(what: str) -> UsageError:

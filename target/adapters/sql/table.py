@@ -20,6 +20,7 @@ from harness.sql.dialects import COMMIT, ROLLBACK, Table
 from harness.target.adapters.sql.session import Session, SqlError, text
 
 OWNER, PROCESS = "quorum_harness_owner", "quorum_harness_process"
+COLUMNS = f"{PROCESS} VARCHAR(60)", f"{OWNER} BIGINT"
 FREE = 0
 COMPANIONS = 14
 """How many further tables can belong to a table."""
@@ -35,10 +36,10 @@ class OwnTable:
         companions: names for further tables, which are dropped with that of a killed run.
     """
 
-    def __init__(self, wanted: Table) -> None:
+    def __init__(self, wanted: Table, owner: int = 0) -> None:
         self.table = wanted
         self.exists = False
-        self._number = 1 + secrets.randbelow(1 << 62)
+        self._number = owner or 1 + secrets.randbelow(1 << 62)
         self.companions = _companions(self._number)
 
     async def create(self, session: Session) -> None:
@@ -58,17 +59,10 @@ class OwnTable:
     async def _created(self, session: Session, table: Table) -> bool:
         # CREATE alone could hide a table of the user in another schema.
         if await _succeeds(session, f"SELECT 1 FROM {table.name} WHERE 0 = 1"):
-            await _free_if_abandoned(session, table)
+            await _free_if_abandoned(session, table, self._number)
             if not await self._dropped_if_free(session, table):
                 return False
-        try:
-            columns = f"{PROCESS} VARCHAR(60)", f"{OWNER} BIGINT"
-            await session.execute(session.dialect.create(table, *columns))
-        except SqlError as error:
-            if error.is_one_of(session.dialect.table_exists):
-                return False
-            raise
-        return True
+        return await try_create(session, table, *COLUMNS)
 
     async def _dropped_if_free(self, session: Session, table: Table) -> bool:
         # If several runs try this at once, the UPDATE of only one changes the row.
@@ -108,6 +102,17 @@ class OwnTable:
         await self._dropped_if_free(session, self.table)
 
 
+async def try_create(session: Session, table: Table, *columns: str) -> bool:
+    """Creates a table with further columns. False if it exists."""
+    try:
+        await session.execute(session.dialect.create(table, *columns))
+    except SqlError as error:
+        if error.is_one_of(session.dialect.table_exists):
+            return False
+        raise
+    return True
+
+
 async def with_index(session: Session, table: Table) -> Table:
     """Creates the secondary index of a table. Returns the table without it if that is refused."""
     try:
@@ -144,12 +149,13 @@ def _has_ended(process: str) -> bool:
     return False
 
 
-async def _free_if_abandoned(session: Session, table: Table) -> None:
+async def _free_if_abandoned(session: Session, table: Table, own: int) -> None:
     """If the run of a table has surely ended, drops its companions and marks it as free."""
     query = f"SELECT {PROCESS}, {OWNER} FROM {table.name} WHERE k = {_UNUSED} AND {OWNER} > {FREE}"
     for process, number in await session.execute(query) if await _succeeds(session, query) else ():
         if _has_ended(text(process)):
-            for name in _companions(int(number)):
+            # A run with the same seed has already replaced them by its own.
+            for name in _companions(int(number)) if int(number) != own else ():
                 await _succeeds(session, f"DROP TABLE IF EXISTS {name}")
             await _succeeds(session, _hand_over(table, int(number), FREE))
 

@@ -21,7 +21,7 @@ from harness.sql.script import REPLICA, Script
 from harness.sql.variety import NAMES, SHORT_KEYS, Variety
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import LEADER_S, CustomTarget
-from harness.target.adapters.readiness import await_ready, log_tail, running_nodes
+from harness.target.adapters.readiness import FIRST_POLL_S, await_ready, log_tail, running_nodes
 from harness.target.adapters.sql.calls import FUNCTIONS
 from harness.target.adapters.sql.client import Database, SqlClient
 from harness.target.adapters.sql.lock import locked
@@ -69,7 +69,8 @@ class SqlTarget(CustomTarget):
         if options.sql:
             url = Url.parse(options.sql)
             self.library, self.package = url.dialect.driver, url.dialect.package
-            database.main, database.per_node = self._client_of(url), url.depends_on_node
+            if not options.host:
+                database.main, database.per_node = self._client_of(url), url.depends_on_node
         if options.sql_replica:
             database.replica = self._client_of(Url.parse(options.sql_replica))
         self._database = database
@@ -93,6 +94,10 @@ class SqlTarget(CustomTarget):
         super().reseed(seed)
         self._database.options = replace(self._database.options, seed=seed)
         self._database.variety = replace(self._database.variety, seed=seed)
+
+    def forget_set_up(self, forget: bool = True) -> None:
+        super().forget_set_up(forget)
+        self._has_table = self._has_started and not forget
 
     def _client_of(self, url: Url) -> Callable[[Node], UrlClient]:
         # The driver's own limit only frees the thread after the client has stopped waiting.
@@ -167,7 +172,7 @@ class SqlTarget(CustomTarget):
                 raise EnvironmentFailure(f"{found}. Check the host and the port.")
             return found
 
-        await await_ready(problem, timeout_s)
+        await await_ready(problem, timeout_s, FIRST_POLL_S)
         self._has_started = True
 
     def settings(self) -> dict[str, str]:
@@ -221,6 +226,10 @@ class SqlTarget(CustomTarget):
         async with SqlClient(self._database, cluster, node) as client:
             try:
                 session = await client.session(node)
+                if self._has_started:
+                    await self._schema.restore(session)
+                    self._has_table = True
+                    return ""
                 await self._schema.create(session)
                 with _level_needed(session, self._database.level):
                     await session.begin(self._database.level)

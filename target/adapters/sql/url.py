@@ -13,7 +13,7 @@ from urllib.parse import unquote
 from harness.core.errors import UsageError
 from harness.sql.dialects import Dialect, dialect_of_url
 from harness.target.adapters.custom.client_node import Address, Node, direct_address
-from harness.target.adapters.sql.drivers import CONNECT
+from harness.target.adapters.sql.drivers import CONNECT, pragmas_in
 from harness.target.adapters.sql.other_urls import as_url, for_driver, is_parameter
 
 PASSWORD = "HARNESS_SQL_PASSWORD"
@@ -190,9 +190,10 @@ class Url:
         dialect, parts = dialect_of_url(text), _Parts.of(text)
         if not dialect.port:
             slash, file = text.partition("://")[2][:1], _expanded(text.partition(":///")[2])
-            if slash != "/" or file in ("", ":memory:") or "?" in file:
+            file, _, query = file.partition("?")
+            if slash != "/" or file in ("", ":memory:") or (query and not dialect.variables):
                 raise UsageError(f"This URL must name only a file: {dialect.name}:///test.db")
-            return cls(dialect, (), file)
+            return cls(dialect, (), file, settings=pragmas_in(query))
         example = f"{dialect.name}://USER:PASSWORD@{{address:{dialect.port}}}/DATABASE"
         found = [_HOST.fullmatch(it) for it in parts.hosts.split(",")] if parts.hosts else []
         if not all(found):

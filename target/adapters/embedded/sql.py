@@ -1,0 +1,82 @@
+"""Both ends of a DB-API connection into a host.
+
+Each statement travels alone, so the harness knows after a crash whether it has sent a COMMIT.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from copy import copy
+from typing import Any, Self
+
+from harness.core.errors import UsageError
+from harness.sql.dialects import dialect_of_library
+from harness.target.adapters.sql.drivers import CONNECT
+from harness.target.adapters.sql.session import connection_of, modules_of
+from harness.target.adapters.sql.url import Url
+
+
+class UrlDatabase:
+    """The class that ``--sql`` embeds."""
+
+    def __init__(self, url: Url) -> None:
+        self._url = url
+
+    def connect(self) -> Any:
+        return CONNECT[self._url.dialect.driver](self._url, (), 0)
+
+    def compact(self) -> None:
+        with closing(self.connect()) as connection:
+            connection.execute(self._url.dialect.checkpoint).fetchall()
+
+
+class HostedConnection:
+    """Adds a connection in autocommit mode to an object with ``connect()``."""
+
+    def __init__(self, client: Any, opened: ExitStack) -> None:
+        self._client, self._connection = client, connection_of(client.connect(), opened)
+        opened.callback(self._connection.close)
+        if not (dialect := dialect_of_library(self.driver_modules())):
+            raise UsageError("The harness has no SQL for this library. Define transaction(ops).")
+        self._connection.commit()
+        if not dialect.cursor_connects:
+            self._connection.isolation_level = None
+        self.run_statement("SELECT 1 FROM sqlite_master LIMIT 1")  # A driver may open lazily.
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._client, name)
+
+    def driver_modules(self) -> list[str]:
+        return modules_of(self._connection)
+
+    def run_statement(self, *statement: object) -> tuple[object, ...]:
+        cursor = self._connection.execute(*statement)
+        columns = [(column[0], *[None] * 6) for column in cursor.description or ()]
+        rows = cursor.fetchall()
+        counts = getattr(cursor, "rowcount", -1), getattr(cursor, "lastrowid", None)
+        return columns or None, rows, *counts
+
+
+class RemoteConnection:
+    """Stands for a :class:`HostedConnection`, and for its cursors."""
+
+    def __init__(self, call: Callable[..., Any]) -> None:
+        self._call = call
+        self.driver_modules = call("driver_modules")
+
+    def cursor(self) -> Self:
+        return copy(self)
+
+    def execute(self, *statement: object) -> None:
+        answer = self._call("run_statement", *statement)
+        self.description, self._rows, self.rowcount, self.lastrowid = answer
+
+    def fetchall(self) -> Any:
+        return self._rows
+
+    def commit(self) -> None:
+        """Does nothing, because the connection is in autocommit mode."""
+
+    def close(self) -> None:
+        """Does nothing, because the connection ends with its proxy."""
