@@ -31,7 +31,9 @@ _BOOT = (
 class Helper:
     """The agent's side of a helper process: starts it and sends it requests."""
 
-    def __init__(self, module: str, task: str, inherited: Sequence[int]) -> None:
+    def __init__(
+        self, module: str, task: str, inherited: Sequence[int], answer_s: float = _ANSWER_S
+    ) -> None:
         """Starts the process.
 
         Args:
@@ -39,10 +41,11 @@ class Helper:
             task: what the process does, for error messages.
             inherited: file descriptors that the process inherits. The argument of ``main`` is a
                 list: first the helper's end of the socket pair, then these descriptors.
+            answer_s: the time limit of a request.
         """
         self._task = task
         self._socket, theirs = socket.socketpair()
-        self._socket.settimeout(_ANSWER_S)
+        self._socket.settimeout(answer_s)
         descriptors = [theirs.fileno(), *inherited]
         code = str(
             Path(__file__).parents[2]
@@ -63,7 +66,7 @@ class Helper:
         """
         try:
             self._socket.sendall(json.dumps(request).encode() + b"\n")
-            data = b""
+            data = bytearray()
             while not data.endswith(b"\n"):
                 part = self._socket.recv(_RECEIVE)
                 if not part:
@@ -124,7 +127,7 @@ def serve(
     """
     linux.die_with_parent()
     with socket.socket(fileno=descriptor) as agent:
-        received = b""
+        received = bytearray()
         while True:
             pause_s = timers.run(time.monotonic_ns())
             # select instead of epoll, whose timeout is rounded up to whole milliseconds.
@@ -137,6 +140,7 @@ def serve(
                 part = agent.recv(_RECEIVE)
                 if not part:
                     return
-                *requests, received = (received + part).split(b"\n")
+                received += part
+                *requests, received = received.split(b"\n") if b"\n" in part else [received]
                 for request in requests:
                     agent.sendall(json.dumps(answer(json.loads(request))).encode() + b"\n")

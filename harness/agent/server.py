@@ -597,6 +597,12 @@ class Agent:
             for node in self._disks.mount_points:
                 self._disks.ask(node, "end_set_up", settled=settled)
 
+    def _do_recording(self, node: str, at: int = 0, part: str = "", method: str = "") -> Answer:
+        """Takes a part of a request about a disk's log, and returns a ``part`` of the answer."""
+        if self._disks is None:
+            raise Refused("there are no disks yet: send the request 'disks' first")
+        return {"part": self._disks.ask_in_parts(node, at, part, method)}
+
     def _do_listing(self) -> Answer:
         """Returns the files on each disk: ``nodes`` {node: [[path, size], …]}."""
         if self._disks is None:

@@ -48,7 +48,9 @@ class CrashState(NamedTuple):
         position: the number of operations of the log that came before the crash.
         kind: a key of :data:`ASSUMPTIONS`.
         file: the pattern of the only files, or for ``NAMES`` folders, that lose something. If it
-            is empty, all can. ``UNSYNCED`` then also undoes the changes of folders.
+            is empty, all can. ``UNSYNCED`` then also undoes the changes of folders, in its
+            variant 0. A lost change of a name or a lost truncation takes along all later unsynced
+            changes of names and sizes, because they are in one journal.
         variant: tells apart states whose other fields are equal.
     """
 
@@ -91,6 +93,7 @@ class RecordsFiles(Protocol):
 
         Of power losses that leave the same files, only the last one is listed, because most was
         acknowledged by then. At one position, it is the one that assumes and hits least.
+        Idle files and those with many unsynced pages skip some positions, but never ``until``.
         """
 
     async def return_to(

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+import base64
+import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
+from typing import Any
 
+from harness.agent.disk.disks import PART, RECORDING_S
 from harness.core.cluster import DiskCounts, DiskTrouble
+from harness.core.crash_states import CrashState, FileOperation, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.core.power import LostFiles
 from harness.runtime.transport import ANSWER_S, Agent
@@ -24,11 +31,13 @@ LISTING = "disk.txt"
 class Disks:
     """Injects disk faults by requests to the agent.
 
-    Implements :class:`~harness.core.cluster.DiskControl`.
+    Implements :class:`~harness.core.cluster.DiskControl` and
+    :class:`~harness.core.crash_states.RecordsFiles`.
     """
 
     def __init__(self, agent: Agent) -> None:
         self._agent = agent
+        self._asking = asyncio.Lock()
 
     async def trouble(self, node: str, trouble: DiskTrouble) -> None:
         await self._agent.request("trouble", 2 * ANSWER_S, node=node, **asdict(trouble))
@@ -65,11 +74,52 @@ class Disks:
         await self._agent.request("restore_backup", node=node)
 
     async def end_set_up(self, *, settled: bool = False) -> None:
-        await self._agent.request("end_set_up", settled=settled)
+        await self._agent.request("end_set_up", RECORDING_S, settled=settled)
 
     async def last_loss(self, node: str) -> LostFiles:
         answer = await self._agent.request("last_loss", node=node)
         return LostFiles(*(answer[it] for it in LostFiles._fields))
+
+    async def record(self, node: str, archive: bytes | None = None) -> None:
+        text = None if archive is None else base64.b64encode(archive).decode()
+        await self._ask(node, "record", archive=text)
+
+    async def save_log(self, node: str, log: str, since: int = 0) -> SavedLog:
+        operations, first, now_ns = await self._ask(node, "save_log", log=log, since=since)
+        return SavedLog([*map(FileOperation._make, operations)], first, now_ns)
+
+    async def crash_states(self, node: str, log: str, since: int, until: int) -> list[CrashState]:
+        states = await self._ask(node, "crash_states", log=log, since=since, until=until)
+        return [*map(CrashState._make, states)]
+
+    async def return_to(
+        self, node: str, log: str, state: CrashState, spared: Collection[str] = ()
+    ) -> None:
+        await self._ask(node, "return_to", log=log, state=state, spared=[*spared])
+
+    async def fates(
+        self, node: str, log: str, state: CrashState, spared: Collection[str] = ()
+    ) -> dict[int, str]:
+        return dict(await self._ask(node, "fates", log=log, state=state, spared=[*spared]))
+
+    async def fail(self, node: str, name: str, skip: int, how: str) -> None:
+        await self._ask(node, "fail", name=name, skip=skip, how=how)
+
+    async def archive(self, node: str) -> bytes:
+        return base64.b64decode(await self._ask(node, "archive"))
+
+    async def _ask(self, node: str, method: str, **arguments: object) -> Any:
+        """See :meth:`harness.agent.disk.disks.Disks.ask_in_parts`."""
+        request = partial(self._agent.request, "recording", RECORDING_S, node=node)
+        text = json.dumps(arguments)
+        *earlier, last = range(0, len(text), PART)
+        async with self._asking:
+            for at in earlier:
+                await request(at=at, part=text[at : at + PART])
+            parts = [(await request(at=last, part=text[last:], method=method))["part"]]
+            while len(parts[-1]) == PART:
+                parts.append((await request())["part"])
+        return json.loads("".join(parts))
 
 
 async def mount(agent: Agent, inside: Mapping[str, str]) -> str:

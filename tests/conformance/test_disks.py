@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import io
+import random
+import tarfile
 from collections.abc import Iterator
 
 import pytest
 
 from harness.core.cluster import DiskControl, DiskTrouble, HasDisks, PowerControl
+from harness.core.crash_states import CrashState, RecordsFiles
+from harness.core.errors import EnvironmentFailure
 from harness.core.units import MILLISECOND
 from tests.conformance.conftest import World, until
 
@@ -212,5 +217,46 @@ def test_damage_while_the_server_is_down(world: World, disks: DiskControl, how: 
         await processes.start("n1")
         await world.serving("n1")
         assert await world.ask("n1", "digest") == sound
+
+    world.run(body())
+
+
+def test_a_disk_returns_to_a_recorded_state(world: World, disks: DiskControl) -> None:
+    async def body() -> None:
+        assert isinstance(disks, RecordsFiles)
+        await fresh(world)
+        await disks.record("n1")
+        ends = {}
+        for word in ("one", "two"):
+            await world.ask("n1", f"sync {word}")
+            log = await disks.save_log("n1", "load")
+            ends[len(log.operations)] = await world.ask("n1", "stored")
+        assert CrashState(1) in await disks.crash_states("n1", "load", 0, 2)
+        assert await disks.fates("n1", "load", CrashState(1, "unsynced")) == {0: "lost"}
+        for end, stored in ends.items():
+            await world.cluster.processes.kill("n1")
+            await disks.return_to("n1", "load", CrashState(end, "unsynced"))
+            await world.cluster.processes.start("n1")
+            await world.serving("n1")
+            assert await world.ask("n1", "stored") == stored
+
+    world.run(body())
+
+
+def test_a_large_archive_travels_in_parts(world: World, disks: DiskControl) -> None:
+    async def body() -> None:
+        assert isinstance(disks, RecordsFiles)
+        await world.cluster.processes.kill("n1")
+        before, member = await disks.archive("n1"), tarfile.TarInfo("large")
+        member.size = len(data := random.Random(1).randbytes(2 << 20))
+        with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w:gz") as tar:
+            tar.addfile(member, io.BytesIO(data))
+        with pytest.raises(EnvironmentFailure, match="archive of the data is damaged"):
+            await disks.record("n1", packed.getvalue()[:999])
+        await disks.record("n1", packed.getvalue())
+        with tarfile.open(fileobj=io.BytesIO(await disks.archive("n1"))) as tar:
+            assert (file := tar.extractfile("large"))
+            assert file.read() == data
+        await disks.record("n1", before)
 
     world.run(body())

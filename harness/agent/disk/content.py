@@ -2,52 +2,51 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
+
 from harness.agent.disk.in_memory import BLOCK
 
-_ZEROS = bytes(BLOCK)
+ZEROS = bytes(BLOCK)
 
 
+def patched(block: bytes | None, at: int, part: bytes) -> bytes:
+    """A page after a write. None is a hole. All pages of zeros share their memory."""
+    block = block or ZEROS
+    block = block[:at] + part + block[at + len(part) :]
+    return ZEROS if block == ZEROS else block
+
+
+def page_digest(page: int, block: bytes | None) -> int:
+    """A page's share of :attr:`Content.digest`."""
+    return 0 if block is None or block is ZEROS else hash((block, page))
+
+
+@dataclass(slots=True)
 class Content:
-    """A sparse array of bytes. Zeros need no memory, because servers preallocate large files."""
+    """A sparse array of bytes.
 
-    def __init__(self) -> None:
-        self.size = 0
-        self._blocks: dict[int, bytes] = {}
+    Attributes:
+        blocks: the pages that were written, by number. The others are holes.
+        digest: a hash of the bytes that are not zero.
+    """
 
-    def copy(self) -> Content:
-        """An independent copy. It shares the blocks, because they are immutable."""
-        copy = Content()
-        copy.size, copy._blocks = self.size, {**self._blocks}
-        return copy
+    size: int = 0
+    blocks: dict[int, bytes] = field(default_factory=dict)
+    digest: int = 0
 
     def read(self, at: int, size: int) -> bytes:
         """The bytes from a position on, but none after the end."""
         end = min(at + size, self.size)
-        numbers = range(at // BLOCK, -(-end // BLOCK))
-        data = b"".join([self._blocks.get(it, _ZEROS) for it in numbers])
+        pages = range(at // BLOCK, -(-end // BLOCK))
+        data = b"".join([self.blocks.get(page, ZEROS) for page in pages])
         return data[at % BLOCK : at % BLOCK + max(0, end - at)]
 
-    def write(self, at: int, data: bytes) -> None:
-        """Writes at a position. A gap after the end is filled with zeros."""
-        done = 0
-        while done < len(data):
-            number, start = divmod(at + done, BLOCK)
-            old, part = self._blocks.pop(number, _ZEROS), data[done : done + BLOCK - start]
-            if (new := old[:start] + part + old[start + len(part) :]) != _ZEROS:
-                self._blocks[number] = new
-            done += len(part)
-            self.size = max(self.size, at + done)
-
-    def resize(self, size: int) -> dict[int, bytes]:
-        """Sets the size. Returns the data that was cut off, by position."""
-        numbers = range(size // BLOCK, -(-self.size // BLOCK))
-        starts = (max(size, it * BLOCK) for it in numbers if it in self._blocks)
-        removed = {at: self.read(at, BLOCK - at % BLOCK) for at in starts}
-        for at, data in removed.items():
-            self.write(at, bytes(len(data)))
-        self.size = size
-        return removed
+    def put(self, page: int, block: bytes | None) -> None:
+        """Replaces a page."""
+        self.digest ^= page_digest(page, self.blocks.pop(page, None)) ^ page_digest(page, block)
+        if block:
+            self.blocks[page] = block
 
     def used_blocks(self) -> list[int]:
         """The positions of the blocks that contain anything but zeros, in order."""
-        return [it * BLOCK for it in sorted(self._blocks)]
+        return sorted(page * BLOCK for page, block in self.blocks.items() if block is not ZEROS)

@@ -7,8 +7,10 @@ helper and the node have ended.
 
 from __future__ import annotations
 
+import json
 import os
 import stat
+import time
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -18,7 +20,13 @@ from harness.agent import linux
 from harness.agent.disk import writeback
 from harness.agent.helper import Helper
 from harness.agent.machines import Machine
+from harness.agent.tools import Refused
 
+PART = 1 << 20
+"""A longer request or answer about a recording travels in parts, because lines have a limit."""
+RECORDING_S = 300.0
+"""The time limit of a request about a recording."""
+_WATCH_S = 10.0
 _DEVICE = "/dev/fuse"
 _OPTIONS = "rootmode=40777,user_id=0,group_id=0,allow_other,default_permissions"
 
@@ -40,9 +48,11 @@ class Disks:
         """
         self.mount_points = mount_points
         self._nodes = [*mount_points]
+        self._received = dict.fromkeys(mount_points, "")
+        self._unsent = dict.fromkeys(mount_points, "")
         inits = {machine.node: machine.init for machine in machines}
         connections = [_open_device() for _ in mount_points]
-        self._helper = Helper("disk.fuse", "keeps the nodes' disks", connections)
+        self._helper = Helper("disk.fuse", "keeps the nodes' disks", connections, RECORDING_S)
         # The helper answers only after it has entered a mount namespace of its own. It must not
         # inherit the mounts.
         self.ask(self._nodes[0], "counts")
@@ -63,8 +73,30 @@ class Disks:
 
         Raises:
             ToolFailed: the helper has died.
+            Refused: the disk cannot do this.
         """
-        return self._helper.ask([self._nodes.index(node), method, arguments])
+        answer, error = self._helper.ask([self._nodes.index(node), method, arguments])
+        if error:
+            raise Refused(error)
+        return answer
+
+    def ask_in_parts(self, node: str, at: int, part: str, method: str) -> str:
+        """Takes a part of the arguments as JSON, and returns the next part of the answer.
+
+        The last part of the arguments comes with the method.
+        """
+        self._received[node] = self._received[node][:at] + part
+        if method:
+            end_s = time.monotonic() + _WATCH_S
+            while (
+                method == "record" and not self.ask(node, "is_watched") and time.monotonic() < end_s
+            ):
+                time.sleep(0.002)
+            self._unsent[node] = json.dumps(
+                self.ask(node, method, **json.loads(self._received[node]))
+            )
+        part, self._unsent[node] = self._unsent[node][:PART], self._unsent[node][PART:]
+        return part
 
 
 def _open_device() -> int:

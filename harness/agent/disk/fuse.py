@@ -10,23 +10,25 @@ from __future__ import annotations
 import errno
 import os
 import random
+import select
 import signal
-import stat
 import struct
+import threading
 import time
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
 from harness.agent import linux
+from harness.agent.disk.inode import Inode
 from harness.agent.disk.node_disk import NodeDisk
-from harness.agent.disk.operations import CACHED_NS, MAX_WRITE, Op, Operations, Request
+from harness.agent.disk.operations import MAX_WRITE, Op, Operations, Request
 from harness.agent.disk.set_up import status_of
-from harness.agent.disk.tree import Inode
 from harness.agent.helper import Timers, serve
+from harness.agent.tools import Refused
 
-_BUFFER = MAX_WRITE + 4096
+_BUFFER = memoryview(bytearray(MAX_WRITE + 4096))
 """The kernel refuses a read if the buffer is smaller than the largest request."""
 _BATCH = 64
 _POLL_NS = 5_000_000
@@ -34,6 +36,11 @@ _LATE_S = 0.5
 """For this long after a call of sync(2), another one may have returned without being noticed."""
 _BURST_S = 10.0
 """For at most this long after a call of sync(2), mapped pages count as a part of it."""
+_NOTIFY_S = 5.0
+_INVALID_INODE, _INVALID_ENTRY = -2, -3
+"""Notifications are replies to no request, with these codes in place of the error."""
+_REPLACE_FILES = {"lose_power", "wipe", "damage", "repair", "restore", "record", "return_to"}
+"""The requests of the agent after which the kernel's caches can be wrong."""
 _REQUEST_HEADER = struct.Struct("=4xIQQIII4x")
 _REPLY_HEADER = struct.Struct("=IiQ")
 
@@ -44,6 +51,7 @@ class Sync(NamedTuple):
     inode: Inode
     began: int
     thread: int
+    is_data_only: bool
 
 
 class Mount:
@@ -72,14 +80,14 @@ class Mount:
         """When the last of these writes arrived."""
         os.set_blocking(connection, False)
 
-    def receive(self) -> None:
+    def receive(self, limit: int = _BATCH) -> None:
         """Reads and handles the kernel's requests."""
         # An error means that there is no further request, or that the mount no longer exists.
         with suppress(OSError):
-            for _ in range(_BATCH):
-                message = os.read(self._connection, _BUFFER)
-                header = _REQUEST_HEADER.unpack_from(message)
-                self._handle(Request._make((*header, message[_REQUEST_HEADER.size :])))
+            for _ in range(limit):
+                size = os.readv(self._connection, [_BUFFER])
+                body = bytes(_BUFFER[_REQUEST_HEADER.size : size])
+                self._handle(Request._make((*_REQUEST_HEADER.unpack_from(_BUFFER), body)))
 
     def _handle(self, request: Request) -> None:
         opcode, operations = request.opcode, self._operations
@@ -91,18 +99,36 @@ class Mount:
             self._write_back(request)
         elif self._disk.stalls.chance and operations.stalls_at(request):
             self._stalled[request.unique] = request
+            self._distrust_cache(request)
         else:
-            try:
-                answer = operations.answer(request)
-            except (OSError, KeyError) as error:
-                self._reply(request.unique, error=getattr(error, "errno", None) or errno.ENOENT)
-                return
-            if request.is_mapped_write:
-                self._save_if_in_burst(request)
-            if opcode in (Op.FSYNC, Op.FSYNCDIR):
-                self._begin_sync(request)
-            else:
-                self._reply(request.unique, answer)
+            self._execute(request)
+
+    def _execute(self, request: Request) -> None:
+        disk, moment = self._disk, self._disk.tree.moment
+        try:
+            answer = self._operations.answer(request)
+        except (OSError, KeyError) as error:
+            self._distrust_cache(request)
+            self._reply(request.unique, error=getattr(error, "errno", None) or errno.ENOENT)
+            return
+        if disk.tree.moment != moment:
+            if request.opcode == Op.WRITE and answer[:4] != request.body[16:20]:  # It was short.
+                self._distrust_cache(request)
+            if disk.set_up and disk.recording:
+                inode = self._operations.inodes[request.number]
+                disk.set_up.changed(inode, request.thread, len(disk.recording.log))
+            if self._watching is None or (request.is_mapped_write and self._is_in_burst(request)):
+                disk.tree.sync_all()
+        if request.opcode in (Op.FSYNC, Op.FSYNCDIR):
+            self._begin_sync(request)
+        else:
+            self._reply(request.unique, answer)
+
+    def _distrust_cache(self, request: Request) -> None:
+        """After a failed write or sync, the kernel may not know the file's size and pages."""
+        if request.opcode in (Op.WRITE, Op.FSYNC):
+            self._operations.uncached.add(request.number)
+            self._reply(0, struct.pack("=Qq8x", request.number, -1), _INVALID_INODE)
 
     def _write_back(self, request: Request) -> None:
         """Handles the requests about the hidden file of :mod:`harness.agent.disk.writeback`."""
@@ -117,14 +143,14 @@ class Mount:
             self._reply(self._watching, bytes(16))
             self._watching, self._was_cleaned = None, False
 
-    def _save_if_in_burst(self, request: Request) -> None:
-        """Saves the mapped pages that sync(2) writes after the hidden one: each once, in a row."""
+    def _is_in_burst(self, request: Request) -> bool:
+        """Whether sync(2) may write this page. It writes each once, soon after the hidden one."""
         now_s, place = time.monotonic(), (request.number, *request.fields("8xQ"))
         end_s = min(self._burst_s + _LATE_S, self._cleaned_s + _BURST_S)
-        if now_s < end_s and place not in self._burst:
+        if is_in_burst := now_s < end_s and place not in self._burst:
             self._burst.add(place)
-            self._disk.tree.sync(self._operations.inodes[request.number], self._disk.tree.moment)
             self._burst_s = now_s
+        return is_in_burst
 
     def _interrupt(self, unique: int) -> None:
         """Handles a signal to a waiting thread, which cannot die before the disk has answered."""
@@ -142,7 +168,8 @@ class Mount:
 
     def _begin_sync(self, request: Request) -> None:
         inode = self._operations.inodes[request.number]
-        self._syncs[request.unique] = Sync(inode, self._disk.tree.moment, request.thread)
+        data_only = bool(request.fields("8xI")[0] & 1)
+        self._syncs[request.unique] = Sync(inode, self._disk.tree.moment, request.thread, data_only)
         self._held += self._holds
         if delay_ns := self._disk.delay_ns(sum(it.size for it in inode.unsynced)):
             self._timers.add(time.monotonic_ns() + delay_ns, partial(self._finish, request.unique))
@@ -153,7 +180,7 @@ class Mount:
         """Completes syncs, unless they are held or have ended."""
         for unique in () if self._holds or self._loses_power else requests:
             if sync := self._syncs.pop(unique, None):
-                self._disk.tree.sync(sync.inode, sync.began)
+                self._disk.tree.sync(sync.inode, sync.began, data_only=sync.is_data_only)
                 self._finished += 1
                 self._reply(unique)
 
@@ -163,8 +190,21 @@ class Mount:
             os.write(self._connection, header + body)
 
     def request(self, method: str, arguments: dict[str, Any]) -> object:
-        """Handles a request of the agent: calls a method of this class or of :class:`NodeDisk`."""
-        return getattr(self if hasattr(self, method) else self._disk, method)(**arguments)
+        """Calls a method of this class, of the disk or of its recording for the agent."""
+        if self._disk.recording or method in _REPLACE_FILES:
+            self.receive(_BATCH**2)  # Requests of a dead server may still wait.
+        if method == "return_to":
+            self.fail_syncs()
+            self._disk.set_up = self._disk.tree.guard = None
+        for owner in self, self._disk, self._disk.recording:
+            if hasattr(owner, method):
+                with self._past_the_cache() if method in _REPLACE_FILES else nullcontext():
+                    return getattr(owner, method)(**arguments)
+        raise Refused(f"{method} needs a recording: send the request 'record' first")
+
+    def is_watched(self) -> bool:
+        """Whether the disk would notice sync(2). Until then, each change is durable at once."""
+        return self._watching is not None
 
     def obey(self, **faults: Any) -> None:
         """Sets the faults of the disk. Syncs that the old faults have delayed end at once."""
@@ -196,30 +236,39 @@ class Mount:
         """Undoes changes that were certainly not synced. Returns the number of lost bytes."""
         if self.may_miss_sync():
             self._disk.tree.sync_all()
-        with self._past_the_cache():
-            return self._disk.lose_power()
-
-    def wipe(self, keep: Collection[str] = ()) -> int:
-        """See :meth:`NodeDisk.wipe`."""
-        with self._past_the_cache():
-            return self._disk.wipe(keep)
-
-    def restore(self) -> None:
-        """See :meth:`NodeDisk.restore`."""
-        with self._past_the_cache():
-            self._disk.restore()
+        return self._disk.lose_power()
 
     @contextmanager
     def _past_the_cache(self) -> Iterator[None]:
-        """Waits until the kernel has forgotten the folders that the block has removed.
+        """Makes the kernel forget the names, attributes and pages that the block changes."""
+        operations, notices = self._operations, []
+        known = {inode: inode.copy or inode.frozen() for inode in operations.inodes.values()}
+        try:
+            yield
+        finally:
+            for inode, old in known.items():
+                if inode.copy is not old or inode.number in operations.uncached:
+                    notices.append((struct.pack("=Q16x", inode.number), _INVALID_INODE))
+                    for name in dict(old.entries.items() ^ inode.entries.items()):
+                        raw = os.fsencode(name)
+                        head = struct.pack("=QI4x", inode.number, len(raw))
+                        notices.append((head + raw + b"\0", _INVALID_ENTRY))
+            operations.uncached.clear()
+            self._notify(notices)
 
-        A notification could deadlock, because it needs locks that waiting requests hold.
-        """
-        root = self._disk.tree.root
-        folders = {it for it in root.walk() if stat.S_ISDIR(it[1].mode)}
-        yield
-        if folders.difference(root.walk()):
-            time.sleep(1.2 * CACHED_NS / 1e9)
+    def _notify(self, notices: Sequence[tuple[bytes, int]]) -> None:
+        """Sends notifications in a thread, because they need locks that waiting requests hold."""
+        ended, running = os.pipe()
+
+        def send() -> None:
+            for notice in notices:
+                self._reply(0, *notice)
+            os.close(running)
+
+        threading.Thread(target=send, daemon=True).start()
+        while select.select([ended, self._connection], [], [], _NOTIFY_S)[0] == [self._connection]:
+            self.receive()
+        os.close(ended)
 
     def hold_syncs(self) -> bool:
         """Begins a power loss: no sync ends. Returns whether the server waits for the disk."""
@@ -249,7 +298,10 @@ def main(descriptors: Sequence[int]) -> None:
 
     def answer(request: tuple[int, str, dict[str, Any]]) -> object:
         number, method, arguments = request
-        return mounts[number].request(method, arguments)
+        try:
+            return mounts[number].request(method, arguments), None
+        except Refused as error:
+            return None, str(error)
 
     receive = [mount.receive for mount in mounts]
     serve(agent, answer, dict(zip(connections, receive, strict=True)), timers)

@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
+import base64
+import errno
 import random
 import time
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from harness.agent.disk.backup import Backup
+from harness.agent.disk import states
 from harness.agent.disk.content import Content
+from harness.agent.disk.failure import Failure
 from harness.agent.disk.in_memory import BLOCK, Damage, Device, draw_damage
+from harness.agent.disk.inode import RESIZE, Inode
+from harness.agent.disk.losses import Loss
+from harness.agent.disk.recording import Recording
 from harness.agent.disk.set_up import SetUp
 from harness.agent.disk.stalls import Stalls
-from harness.agent.disk.tree import Inode, Loss, Tree
+from harness.agent.disk.tree import Change, Snapshot, Tree
 
 _NAMED = 8
 """The description of a power loss names at most this many files, and as many other changes."""
+_NOUNS = {"create": "creation", "link": "creation", "remove": "removal", "rename": "rename"}
 _DRAWS = 1000
 RARE_GAP = 150
 """A real server restarts slowly, so crashes at its frequent points would use up a fault's time."""
@@ -51,17 +58,21 @@ class NodeDisk(Device):
     def __init__(self, rng: random.Random) -> None:
         super().__init__(rng)
         self.stalls = Stalls(rng, RARE_GAP)
-        self.tree = Tree(rng)
+        self.tree = Tree()
         self.set_up: SetUp | None = SetUp()
         self._synced: Inode | None = None
-        self._loss = Loss({}, {}, [])
+        self.recording: Recording | None = None
+        self._lost: dict[str, tuple[int, int]] = {}
+        """Path → the bytes that the last power loss has undone, and the moment of the oldest."""
+        self._undone: list[str] = []
+        """The other changes that it has undone."""
         self._filled = 0
         """The moment at which the disk had its initial content."""
         self._served = 0
         """The moment at which the cluster first served."""
         self._damaged: list[DamagedFile] = []
         """The damages that were neither repaired nor overwritten, the oldest first."""
-        self._backup: tuple[Backup, list[DamagedFile]] | None = None
+        self._backup: tuple[Snapshot, list[DamagedFile]] | None = None
         """The files and their damages before the last damage."""
 
     def listing(self) -> list[tuple[str, int]]:
@@ -73,17 +84,42 @@ class NodeDisk(Device):
         self.tree.sync_all()
         self._filled = self.tree.moment
         for file in self.tree.files().values():
-            file.is_original = True
+            file.is_original, file.copy = True, None
 
     def end_set_up(self, *, settled: bool = False) -> None:
         """See :meth:`harness.core.power.TracksFiles.end_set_up`."""
-        for file in self.set_up.of_scripts() if self.set_up else ():
-            self.tree.sync(file, self.tree.moment)
-            file.is_original = True
-        self.tree.sync(self.tree.root, self.tree.moment)
-        self.set_up, self._served = None, self.tree.moment
+        tree, scripts = self.tree, self.set_up.scripts() if self.set_up else []
+        self.set_up, self._served = None, tree.moment
+        if self.recording:
+            first = max((script.position for script in scripts), default=0)
+            self.recording.end_set_up(len(self.recording.log) if settled else first)
+            return
+        tree.journal.clear()
+        for file in {file for script in scripts for file in script.files}:
+            tree.sync(file, tree.moment)
+            file.is_original, file.copy = True, None
         if settled:
-            self.tree.sync_all()
+            tree.sync_all()
+
+    def record(self, archive: str | None = None) -> None:
+        """See :meth:`harness.core.crash_states.RecordsFiles.record`. The archive is in Base64."""
+        self.tree.guard = self.tree.observer = self.recording = None
+        if archive is not None:
+            from harness.agent.disk.archive import unpack
+
+            unpack(self.tree, base64.b64decode(archive))
+        self.set_up, self.recording = SetUp(), Recording(self.tree)
+        self.tree.observer = self.recording.add
+
+    def archive(self) -> str:
+        """The files as a tar.gz file in Base64."""
+        from harness.agent.disk.archive import pack
+
+        return base64.b64encode(pack(self.tree)).decode()
+
+    def fail(self, name: str, skip: int, how: str) -> None:
+        """See :meth:`harness.core.crash_states.RecordsFiles.fail`."""
+        self.tree.guard = Failure(name, skip, how).error_of
 
     def obey(self, *args: Any, **faults: Any) -> None:
         super().obey(*args, **faults)
@@ -107,8 +143,7 @@ class NodeDisk(Device):
                 self.change(frees=has_space)
         # Even if the server writes the same bytes, they may be its own data now.
         self._damaged = [old for old in self._damaged if not old.overlaps(file, at, len(data))]
-        self.tree.write(file, at, data)
-        return len(data)
+        return self.tree.write(file, at, data, mapped=mapped)
 
     def write_part(self, file: Inode, at: int, data: bytes) -> bool:
         """May stall the server between two blocks of a write. Returns whether it did.
@@ -121,30 +156,53 @@ class NodeDisk(Device):
         self.tree.write(file, at, data[: self._rng.choice(sizes)])
         return True
 
-    def begin_sync(self, inode: Inode) -> bool:
-        """Returns False if the sync has lost the file's data instead of saving it.
+    def begin_sync(self, inode: Inode) -> int:
+        """Returns an errno if the sync has lost the file's data instead of saving it, or else 0.
 
         Raises:
             OSError: the disk refuses the sync.
         """
         self.change(frees=time.monotonic() < self._fills_until)
-        if inode.unsynced:
+        tree, loss = self.tree, Loss([inode], data=0)
+        error = tree.guard(Change("sync", inode)) if tree.guard else 0
+        if has_data := any(step.size for step in inode.unsynced):
             self._synced = inode
             if self._loses_sync:
                 self._loses_sync = False
                 self.refused += 1
-                self.tree.lose_writes(inode)
-                return False
-        return True
+                error, loss = errno.EIO, states.draw(tree, self._rng, inode)
+        if error:
+            loss.inflict(tree)
+            tree.do(Change("sync", inode, began=tree.moment if has_data else 0, has_failed=True))
+        return error
 
     def lose_power(self) -> int:
         """Simulates a power loss. Returns the number of lost bytes."""
-        self._loss = self.tree.lose_power()
-        return sum(self._loss.written.values())
+        tree, loss = self.tree, states.draw(self.tree, self._rng)
+        self._lost, self._undone = (
+            {},
+            [
+                f"the {_NOUNS[change.verb]} of {change.path} {change.detail}".rstrip()
+                for change in loss.undone(tree)
+            ],
+        )
+        sizes = {file: file.content.size for file in tree.dirty}
+        for file, left in loss.inflict(tree).items():
+            if file.names and (writes := [step for step in left.lost if step.size]):
+                self._lost[file.path] = sum(step.size for step in writes), writes[0].moment
+            if file.names and (others := [step for step in left.lost if not step.size]):
+                has_grown = left.size < sizes[file] and all(step.page == RESIZE for step in others)
+                self._undone.append(
+                    f"the {'extension' if has_grown else 'truncation'} of {file.path}"
+                )
+        tree.settle()
+        self._filled += 1  # The crash is no use of the disk.
+        tree.do(Change("crash", tree.root))
+        return sum(size for size, _ in self._lost.values())
 
     def last_loss(self) -> dict[str, object]:
         """The fields of :class:`harness.core.power.LostFiles`."""
-        written, left = self._loss.written, self.tree.files()
+        written, left = {path: size for path, (size, _) in self._lost.items()}, self.tree.files()
         contents = {path: left[path].content for path in written if path in left}
         blank = {path for path, content in contents.items() if not content.used_blocks()}
         # A file that has lost everything matters most, and a small one is rarely a mere log.
@@ -156,9 +214,9 @@ class NodeDisk(Device):
             words = f"{_count(written[path], 'byte')} of {path}"
             state = "only zeros" if contents[path].size else "empty"
             files.append(f"{words} (now {state})" if path in blank else words)
-        early = [path for path, moment in self._loss.oldest.items() if moment <= self._served]
+        early = [path for path, (_, moment) in self._lost.items() if moment <= self._served]
         return {
-            "words": _listed("change", [*dict.fromkeys(self._loss.changes)], files),
+            "words": _listed("change", [*dict.fromkeys(self._undone)], files),
             "of_first_start": _listed("file", sorted(early)),
             "was_used": self.tree.moment > self._filled,
         }
@@ -188,7 +246,7 @@ class NodeDisk(Device):
             return None
         file = files[damage.name]
         size = file.content.size
-        self._backup = Backup(self.tree), self._damaged
+        self._backup = self.tree.snapshot(), self._damaged
         self._damaged = [*self._damaged, DamagedFile(file, damage, size)]
         self._overwrite(file, damage, size if damage.wrong else damage.at)
         return damage.words
@@ -214,13 +272,17 @@ class NodeDisk(Device):
         """See :meth:`harness.core.power.KeepsBackups.restore`."""
         if self._backup:
             backup, self._damaged = self._backup
-            backup.restore()
+            self.tree.settle()
+            self.tree.restore(backup._replace(moment=self.tree.moment))
+            self.tree.settle()
             self.repair()
 
     def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
+        changed = {"changed_ns": file.changed_ns}
+        self.tree.do(
+            Change("write", file, at=damage.at, data=damage.wrong, size=size, attributes=changed)
+        )
         self.tree.sync(file, self.tree.moment)
-        file.content.write(damage.at, damage.wrong)
-        file.content.resize(size)
 
 
 def _without_padding(content: Content) -> bytes:

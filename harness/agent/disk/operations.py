@@ -1,7 +1,7 @@
 """Translates the file operations of the FUSE protocol (linux/fuse.h) into changes of a disk.
 
-Operations that are not in :class:`Op`, such as extended attributes, fail with ENOSYS. The kernel
-handles locks itself.
+Operations that are not in :class:`Op`, such as copy_file_range(2) and locks, fail with ENOSYS. The
+kernel then handles them itself.
 """
 
 from __future__ import annotations
@@ -17,8 +17,9 @@ from typing import NamedTuple
 
 from harness.agent.disk import writeback
 from harness.agent.disk.in_memory import BLOCK
+from harness.agent.disk.inode import Inode
 from harness.agent.disk.node_disk import NodeDisk
-from harness.agent.disk.tree import ROOT, Inode
+from harness.agent.disk.tree import ROOT, Change
 
 
 class Op(IntEnum):
@@ -29,6 +30,7 @@ class Op(IntEnum):
     OPEN, READ, WRITE, STATFS, RELEASE, FSYNC, INIT = 14, 15, 16, 17, 18, 20, 26
     OPENDIR, READDIR, RELEASEDIR, FSYNCDIR = 27, 28, 29, 30
     CREATE, INTERRUPT, IOCTL, BATCH_FORGET, FALLOCATE, RENAME2 = 35, 36, 39, 42, 43, 45
+    SETXATTR, GETXATTR, LISTXATTR, REMOVEXATTR, TMPFILE = 21, 22, 23, 24, 51
 
 
 class Request(NamedTuple):
@@ -56,12 +58,9 @@ class Request(NamedTuple):
         return [os.fsdecode(name) for name in self.body[at:].split(b"\0")[:-1]]
 
 
-MAX_WRITE = 1 << 17
-CACHED_NS = 200_000_000
-"""How long the kernel may cache a folder, which saves two requests for each part of a path.
-
-It may not cache files, because faults change them without its knowledge.
-"""
+MAX_WRITE = 1 << 20
+_CACHED_S = 3600
+"""How long the kernel may cache names and attributes. It is notified if a fault changes them."""
 _CHANGES: dict[int, tuple[str, int | None]] = {
     Op.CREATE: ("create", 16),
     Op.WRITE: ("write", None),
@@ -76,7 +75,12 @@ _CHANGES: dict[int, tuple[str, int | None]] = {
 }
 """The operations that change files: a verb, and the position of the file's name in the request."""
 _MODE, _UID, _GID, _SIZE, _MTIME = 1, 2, 4, 8, 32
-_BIG_WRITES, _WRITE_CACHE, _KEEP_SIZE, _NOREPLACE, _EXCHANGE = 32, 1, 1, 1, 2
+_WRITE_CACHE, _KEEP_CACHE, _NOREPLACE, _EXCHANGE = 1, 2, 1, 2
+_KEEP_SIZE, _PUNCH_HOLE, _ZERO_RANGE = 1, 2, 16
+_FEATURES = 1 << 5 | 1 << 22 | 1 << 28
+"""BIG_WRITES, MAX_PAGES, and HANDLE_KILLPRIV_V2, which saves a GETXATTR before most writes."""
+_BACKGROUND = 4096
+"""If more writes of mapped pages than this wait, later requests overtake them."""
 _ATTRIBUTES = struct.Struct("=QQQqqqIIIIIIIIII")
 
 
@@ -86,12 +90,14 @@ class Operations:
     Attributes:
         hidden: the file of :mod:`harness.agent.disk.writeback`.
         inodes: the inodes that the kernel knows, by number.
+        uncached: the files whose cached pages may be wrong. Each open(2) drops these pages.
     """
 
     def __init__(self, disk: NodeDisk) -> None:
         self._disk, self._tree = disk, disk.tree
         self.hidden = disk.tree.new_inode(stat.S_IFREG | 0o600)
-        self.hidden.links = self.hidden.content.size = 1
+        self.hidden.names, self.hidden.content.size = ((disk.tree.root, writeback.NAME),), 1
+        self.uncached: set[int] = set()
         self.inodes = {ROOT: disk.tree.root}
         self._lookups = Counter({ROOT: 1})
         self._handles = itertools.count(1)
@@ -141,11 +147,12 @@ class Operations:
     def _entry(self, inode: Inode) -> bytes:
         self.inodes[inode.number] = inode
         self._lookups[inode.number] += 1
-        cached_ns = CACHED_NS * stat.S_ISDIR(inode.mode)
-        return struct.pack("=Q24xII", inode.number, cached_ns, cached_ns) + _attributes(inode)
+        head = struct.pack("=Q8xQQ8x", inode.number, _CACHED_S, _CACHED_S)
+        return head + _attributes(inode, is_entry=True)
 
     def _do_init(self, *_: object) -> bytes:
-        return struct.pack("=IIIIHHII36x", 7, 31, MAX_WRITE, _BIG_WRITES, 16, 12, MAX_WRITE, 1)
+        limits = _BACKGROUND, _BACKGROUND, MAX_WRITE, 1, MAX_WRITE // BLOCK
+        return struct.pack("=IIIIHHIIH34x", 7, 33, MAX_WRITE, _FEATURES, *limits)
 
     def _do_statfs(self, *_: object) -> bytes:
         return struct.pack("=QQQQQIII28x", *[1 << 28] * 5, BLOCK, 255, BLOCK)
@@ -155,33 +162,66 @@ class Operations:
 
     def _do_lookup(self, folder: Inode, request: Request) -> bytes:
         (name,) = request.names()
-        inode = self.hidden if name == writeback.NAME else folder.entries[name]
-        inode.path = folder.below(name)
-        return self._entry(inode)
+        inode = self.hidden if name == writeback.NAME else folder.entries.get(name)
+        # With the number 0, the kernel remembers that there is no such name.
+        return self._entry(inode) if inode else struct.pack("=16xQ104x", _CACHED_S)
 
     def _do_getattr(self, inode: Inode, _: Request) -> bytes:
-        return struct.pack("=8xI4x", CACHED_NS * stat.S_ISDIR(inode.mode)) + _attributes(inode)
+        return struct.pack("=Q8x", _CACHED_S) + _attributes(inode)
 
     def _do_setattr(self, inode: Inode, request: Request) -> bytes:
         valid, size, seconds, nanoseconds, mode, uid, gid = request.fields("I12xQ16xq12xI4xI4xII")
         if valid & _SIZE:
             self._disk.change(frees=size <= inode.content.size)
             self._tree.resize(inode, size)
-            inode.reserved = 0
-        if valid & _MODE:
-            inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
-        if valid & _MTIME:
-            inode.changed_ns = seconds * 10**9 + nanoseconds
-        before = inode.owner
-        inode.owner = uid if valid & _UID else before[0], gid if valid & _GID else before[1]
+        wanted = {
+            "mode": valid & _MODE and stat.S_IFMT(inode.mode) | stat.S_IMODE(mode),
+            "owner": (
+                uid if valid & _UID else inode.owner[0],
+                gid if valid & _GID else inode.owner[1],
+            ),
+        }
+        changed = {name: new for name, new in wanted.items() if new and new != getattr(inode, name)}
+        if valid & _MTIME and not valid & _SIZE:
+            changed["changed_ns"] = seconds * 10**9 + nanoseconds
+        if changed and inode is not self.hidden:
+            self._tree.do(Change("change", inode, attributes=changed))
         return self._do_getattr(inode, request)
+
+    def _do_getxattr(self, inode: Inode, request: Request) -> bytes:
+        if (value := inode.xattrs.get(request.names(8)[0])) is None:
+            raise OSError(errno.ENODATA, "no such attribute")
+        return _sized(value, request)
+
+    def _do_listxattr(self, inode: Inode, request: Request) -> bytes:
+        return _sized(b"".join(os.fsencode(name) + b"\0" for name in inode.xattrs), request)
+
+    def _do_setxattr(self, inode: Inode, request: Request) -> None:
+        removes = request.opcode == Op.REMOVEXATTR
+        flags, at = (os.XATTR_REPLACE, 0) if removes else (request.fields("4xI")[0], 8)
+        raw, _, value = request.body[at:].partition(b"\0")
+        if (name := os.fsdecode(raw)).startswith("system."):
+            raise OSError(errno.EOPNOTSUPP, "access control lists would have no effect")
+        if flags & (os.XATTR_CREATE if name in inode.xattrs else os.XATTR_REPLACE):
+            raise OSError(errno.EEXIST if name in inode.xattrs else errno.ENODATA, name)
+        self._disk.change(frees=removes)
+        xattrs = {**inode.xattrs, name: value}
+        if removes:
+            del xattrs[name]
+        self._tree.do(Change("change", inode, detail=name, attributes={"xattrs": xattrs}))
+
+    _do_removexattr = _do_setxattr
 
     def _make(self, folder: Inode, request: Request, name_at: int, mode: int) -> Inode:
         self._disk.change()
-        inherits = folder.mode & stat.S_ISGID
+        inherits, (name, *target) = folder.mode & stat.S_ISGID, request.names(name_at)
         owner = request.uid, folder.owner[1] if inherits else request.gid
-        inode = self._tree.new_inode(mode | inherits * stat.S_ISDIR(mode), owner)
-        self._tree.link(folder, request.names(name_at)[0], inode)
+        inode = self._tree.new_inode(mode | inherits * stat.S_ISDIR(mode), owner, *target)
+        if request.opcode == Op.TMPFILE:
+            inode.last_path = folder.below("(unnamed)")
+            self._tree.do(Change("create", inode, initial=inode.frozen()))
+        else:
+            self._tree.link(folder, name, inode)
         return inode
 
     def _do_mkdir(self, folder: Inode, request: Request) -> bytes:
@@ -194,13 +234,13 @@ class Operations:
         file = self._make(folder, request, 16, stat.S_IFREG | request.fields("4xI")[0])
         return self._entry(file) + self._do_open(file, request)
 
+    _do_tmpfile = _do_create
+
     def _do_symlink(self, folder: Inode, request: Request) -> bytes:
-        link = self._make(folder, request, 0, stat.S_IFLNK | 0o777)
-        link.content.write(0, os.fsencode(request.names()[1]))
-        return self._entry(link)
+        return self._entry(self._make(folder, request, 0, stat.S_IFLNK | 0o777))
 
     def _do_readlink(self, link: Inode, _: Request) -> bytes:
-        return link.content.read(0, BLOCK)
+        return os.fsencode(link.target)
 
     def _do_link(self, folder: Inode, request: Request) -> bytes:
         self._disk.change()
@@ -226,10 +266,10 @@ class Operations:
 
     def _do_open(self, inode: Inode, request: Request) -> bytes:
         if self._disk.set_up and request.fields("I")[0] & os.O_ACCMODE:
-            self._disk.set_up.opened(inode, request.thread)
+            self._disk.set_up.program_of(request.thread).files.add(inode)
         handle = next(self._handles)
         self._open[handle] = inode
-        return struct.pack("=Q8x", handle)
+        return struct.pack("=QI4x", handle, 0 if inode.number in self.uncached else _KEEP_CACHE)
 
     _do_opendir = _do_open
 
@@ -253,20 +293,25 @@ class Operations:
 
     def _do_fallocate(self, file: Inode, request: Request) -> None:
         at, size, mode = request.fields("8xQQI")
-        if mode & ~_KEEP_SIZE:
+        if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
             raise OSError(errno.EOPNOTSUPP, "not supported")
-        self._disk.change(frees=file.has_space(at + size))
-        file.reserved = max(file.reserved, at + size)
-        if not mode:
-            self._tree.resize(file, max(file.content.size, at + size))
+        end = 0 if mode & _PUNCH_HOLE else at + size
+        self._disk.change(frees=file.has_space(end))
+        change = Change("allocate", file, detail=f"{size:,} bytes at {at:,}", at=at)
+        change.attributes = {"reserved": max(file.reserved, end)}
+        if mode & (_PUNCH_HOLE | _ZERO_RANGE):
+            change.hole, change.detail = size, f"a hole of {change.detail}"
+        if not mode & _KEEP_SIZE:
+            change.size = max(file.content.size, end)
+        self._tree.do(change)
 
     def _do_fsync(self, inode: Inode, request: Request) -> None:
-        if not self._disk.begin_sync(inode):
+        if error := self._disk.begin_sync(inode):
             # Linux reports lost data once to each open file.
             self._failed |= {handle for handle, it in self._open.items() if it is inode}
         if (handle := request.fields("Q")[0]) in self._failed:
             self._failed.remove(handle)
-            raise OSError(errno.EIO, inode.path)
+            raise OSError(error or errno.EIO, inode.path)
 
     _do_fsyncdir = _do_fsync
 
@@ -283,12 +328,23 @@ class Operations:
         return joined
 
 
-def _attributes(inode: Inode) -> bytes:
+def _sized(value: bytes, request: Request) -> bytes:
+    """The reply about extended attributes. A request without a buffer asks for the size."""
+    (room,) = request.fields("I")
+    if 0 < room < len(value):
+        raise OSError(errno.ERANGE, "the buffer is too small")
+    return value if room else struct.pack("=I4x", len(value))
+
+
+def _attributes(inode: Inode, *, is_entry: bool = False) -> bytes:
     """What stat(2) returns, as a ``fuse_attr``."""
-    size, (seconds, rest) = inode.content.size, divmod(inode.changed_ns, 10**9)
+    size = len(os.fsencode(inode.target)) if inode.target else inode.content.size
+    # The kernel itself takes the link away from a new file of O_TMPFILE.
+    links = len(inode.names) or int(is_entry or inode.number == ROOT)
+    seconds, rest = divmod(inode.changed_ns, 10**9)
     times, blocks = (seconds, seconds, seconds, rest, rest, rest), -(-size // 512)
     return _ATTRIBUTES.pack(
-        inode.number, size, blocks, *times, inode.mode, inode.links, *inode.owner, 0, BLOCK, 0
+        inode.number, size, blocks, *times, inode.mode, links, *inode.owner, 0, BLOCK, 0
     )
 
 

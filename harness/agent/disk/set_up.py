@@ -6,6 +6,7 @@ first power loss. The loss of such a file would say nothing about the server.
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.agent.disk.tree import Inode
@@ -32,22 +33,43 @@ def _program(pid: int) -> tuple[bytes, ...]:
         return ()
 
 
+@dataclass
+class Program:
+    """A process and its forks, with their files and the log's position after their last change."""
+
+    pids: set[int] = field(default_factory=set)
+    files: set[Inode] = field(default_factory=set)
+    position: int = 0
+
+
 class SetUp:
-    """Remembers which programs have written to which files."""
+    """Remembers which programs have changed the disk."""
 
     def __init__(self) -> None:
-        self._files: dict[tuple[int, tuple[bytes, ...]], set[Inode]] = {}
+        self._programs: dict[tuple[bytes, ...], Program] = {}
+        self._threads: set[tuple[int, tuple[bytes, ...]]] = set()
 
-    def opened(self, file: Inode, thread: int) -> None:
-        """Notes that a thread has opened a file for writing."""
-        pid = int(status_of(thread).get("Tgid", 0))
-        self._files.setdefault((pid, _program(pid)), set()).add(file)
+    def program_of(self, thread: int) -> Program:
+        """The program of a thread that waits for the disk."""
+        program = self._programs.setdefault(key := _program(thread), Program())
+        if (thread, key) not in self._threads:
+            self._threads.add((thread, key))
+            while key and _program(thread) == key:
+                status = status_of(thread)
+                program.pids.add(int(status.get("Tgid", 0)))
+                thread = int(status.get("PPid", 0))
+        return program
 
-    def of_scripts(self) -> set[Inode]:
-        """The files of programs that are no servers, because they have ended or have no socket."""
-        return {
-            file
-            for (pid, program), files in self._files.items()
-            if _program(pid) != program or not socket_inodes([pid])
-            for file in files
-        }
+    def changed(self, file: Inode, thread: int, position: int) -> None:
+        """Notes a change. Mapped pages have no thread, so they count for all writers of a file."""
+        writers = (program for program in self._programs.values() if file in program.files)
+        for program in [self.program_of(thread)] if thread else writers:
+            program.position = position
+
+    def scripts(self) -> list[Program]:
+        """The programs that are no servers, because they have ended or have no socket."""
+        return [
+            program
+            for key, program in self._programs.items()
+            if not socket_inodes(pid for pid in program.pids if _program(pid) == key)
+        ]

@@ -1,162 +1,133 @@
-"""The files and folders of a real node's disk, and what a power loss leaves of them.
+"""The files and folders of a real node's disk, their changes, and what each sync saves.
 
-The model is a file system with one journal. Real ones can lose more (docs/nemeses.md):
+A sync saves only what ext4, XFS and btrfs all save:
 
-- Changes of names and sizes reach the disk in the order in which they were made.
-- A sync saves all such changes from before its start, but only the data of its own file.
-- A power loss undoes everything after some moment since the last sync. Of the unsynced writes
-  before that moment, each file keeps the oldest ones.
+- The pages and the size of its file, or the entries of its folder.
+- The names of its file. After fdatasync(2), ext4 can lose those that are newer than the file's
+  creation and its last allocation.
+- The changes that these depend on, such as the creation of a parent folder.
+
+:mod:`harness.agent.disk.losses` says what a power loss leaves of the rest.
 """
 
 from __future__ import annotations
 
 import errno
 import itertools
-import random
 import stat
 import time
-from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from harness.agent.disk.content import Content
+from harness.agent.disk.content import ZEROS, patched
 from harness.agent.disk.in_memory import BLOCK
+from harness.agent.disk.inode import RESIZE, Inode, Step
 
 ROOT = 1
-WORST = 0.8
-"""The probability that a power loss keeps no change of the journal, or no write of a file."""
-SIZE_FIRST = 0.25
-"""The probability that a file's new size reached the disk before its data, which reads as zeros."""
+MAX_UNSYNCED = 1 << 14
+"""With more unsynced steps of a file, or changes of names, the older half becomes durable."""
 
 
-class Write(NamedTuple):
-    """A write that is not durable, with the data and the size of the file before it."""
+class Entry(NamedTuple):
+    """A name in a folder, with its inode before and after a change."""
 
-    moment: int
-    at: int
-    size: int
-    old: bytes
-    old_size: int
+    folder: Inode
+    name: str
+    old: Inode | None
+    new: Inode | None
 
 
-@dataclass(eq=False)
-class Inode:
-    """A file, folder, symbolic link, socket or pipe.
+@dataclass(slots=True, eq=False)
+class Change:
+    """A file operation. :class:`harness.core.crash_states.FileOperation` explains some fields.
 
     Attributes:
-        path: where it was last seen, for messages.
-        links: the number of its names.
-        unsynced: the writes that a power loss can undo, the oldest first.
-        is_original: whether it was on the disk before the server started, and is unchanged.
-        reserved: the end of the space that fallocate(2) has reserved. It may exceed the size.
+        initial: the inode as this operation has created it.
+        attributes: new values of the inode's fields.
+        hole: the number of bytes from ``at`` on that become a hole.
+        size: the new size of the file.
+        began: for a sync, the moment of its start.
+        moment: the tree's moment after it.
+        after: the tree after it, if a recording has kept that.
     """
 
-    number: int
-    mode: int
-    owner: tuple[int, int] = (0, 0)
+    verb: str
+    inode: Inode
     path: str = ""
-    content: Content = field(default_factory=Content)
-    entries: dict[str, Inode] = field(default_factory=dict)
-    links: int = 0
-    changed_ns: int = field(default_factory=time.time_ns)
-    unsynced: list[Write] = field(default_factory=list)
-    is_original: bool = False
-    reserved: int = 0
+    detail: str = ""
+    initial: Inode | None = None
+    entries: tuple[Entry, ...] = ()
+    attributes: Mapping[str, Any] | None = None
+    at: int = 0
+    data: bytes = b""
+    hole: int = 0
+    size: int | None = None
+    began: int | None = None
+    is_data_only: bool = False
+    is_mapped: bool = False
+    has_failed: bool = False
+    at_ns: int = field(default_factory=time.monotonic_ns)
+    wall_ns: int = field(default_factory=time.time_ns)
+    moment: int = 0
+    after: Snapshot | None = None
 
-    def has_space(self, end: int) -> bool:
-        """Whether the file has its blocks up to a position. Holes count as allocated."""
-        return end <= max(self.content.size, self.reserved)
-
-    def below(self, name: str) -> str:
-        """The path of an entry of this folder."""
-        return f"{self.path}/{name}" if self.path else name
-
-    def walk(self) -> Iterator[tuple[str, Inode]]:
-        """Everything in this folder and below it, each after its path."""
-        for name, inode in sorted(self.entries.items()):
-            inode.path = self.below(name)
-            yield inode.path, inode
-            yield from inode.walk()
-
-    def put(self, name: str, inode: Inode | None) -> Inode | None:
-        """Sets or removes an entry of this folder. Returns what had the name before."""
-        if old := self.entries.pop(name, None):
-            old.links -= 1
-        if inode:
-            self.entries[name], inode.path = inode, self.below(name)
-            inode.links += 1
-        self.changed_ns = time.time_ns()
-        return old
-
-    def undo_writes(self, after: int) -> list[Write]:
-        """Undoes the unsynced writes after a moment, and returns them, the newest first."""
-        lost = []
-        while self.unsynced and self.unsynced[-1].moment > after:
-            write = self.unsynced.pop()
-            self.content.write(write.at, write.old)
-            self.content.resize(write.old_size)
-            lost.append(write)
-        return lost
+    def inodes(self) -> set[Inode]:
+        """Its inode, and one that it has replaced."""
+        return {self.inode, *(entry.old for entry in self.entries if entry.old)}
 
 
-class Change(NamedTuple):
-    """An entry of the journal. ``resized`` is the file whose size it has set."""
+class Snapshot(NamedTuple):
+    """A tree at one moment. Snapshots share the copies of unchanged inodes."""
 
+    copies: dict[Inode, Inode]
+    journal: tuple[Change, ...]
+    dirty: tuple[Inode, ...]
     moment: int
-    words: str
-    undo: Callable[[], None]
-    resized: Inode | None = None
-
-
-class Loss(NamedTuple):
-    """What a power loss has undone.
-
-    Attributes:
-        written: path → the number of lost bytes.
-        oldest: path → the moment of the oldest lost write.
-        changes: the other changes, in their original order.
-    """
-
-    written: dict[str, int]
-    oldest: dict[str, int]
-    changes: list[str]
 
 
 class Tree:
-    """Changes files and folders, and remembers how to undo what is not durable.
+    """Changes files and folders, and remembers what is not durable.
 
     Attributes:
-        moment: the number of changes so far.
+        moment: grows with each change, and with each page of a write.
+        journal: the changes of names that are not durable, the oldest first.
+        dirty: the files with unsynced steps.
+        guard: returns the errno with which a new change fails, or 0.
+        observer: gets each new change.
     """
 
-    def __init__(self, rng: random.Random) -> None:
-        self.root = Inode(ROOT, stat.S_IFDIR | 0o777, links=1)
+    def __init__(self) -> None:
+        self.root = Inode(ROOT, stat.S_IFDIR | 0o777)
         self.moment = 0
-        self._rng = rng
+        self.journal: list[Change] = []
+        self.dirty: dict[Inode, None] = {}
+        self.guard: Callable[[Change], int] | None = None
+        self.observer: Callable[[Change], None] | None = None
         self._numbers = itertools.count(ROOT + 1)
-        self._journal: list[Change] = []
-        self._dirty: dict[Inode, None] = {}
 
     def files(self) -> dict[str, Inode]:
         """The regular files by path."""
-        return {path: it for path, it in self.root.walk() if stat.S_ISREG(it.mode)}
+        return {path: inode for path, inode in self.root.walk() if stat.S_ISREG(inode.mode)}
 
-    def new_inode(self, mode: int, owner: tuple[int, int] = (0, 0)) -> Inode:
-        """An inode that has no name yet."""
-        return Inode(next(self._numbers), mode, owner)
+    def new_inode(self, mode: int, owner: tuple[int, int] = (0, 0), target: str = "") -> Inode:
+        """An inode that has no name yet. ``target`` is that of a symbolic link."""
+        return Inode(next(self._numbers), mode, owner, target)
 
     def link(self, folder: Inode, name: str, inode: Inode) -> None:
         """Gives an inode its first name, or a further one."""
         if name in folder.entries:
             raise OSError(errno.EEXIST, name)
-        self._set_names(f"the creation of {folder.below(name)}", (folder, name, inode))
+        verb, initial = ("link", None) if inode.path else ("create", inode.frozen())
+        entries = (Entry(folder, name, None, inode),)
+        self.do(Change(verb, inode, folder.below(name), initial=initial, entries=entries))
 
     def remove(self, folder: Inode, name: str) -> None:
         """Removes a file or an empty folder."""
-        if folder.entries[name].entries:
+        if (inode := folder.entries[name]).entries:
             raise OSError(errno.ENOTEMPTY, name)
-        self._set_names(f"the removal of {folder.below(name)}", (folder, name, None))
+        entries = (Entry(folder, name, inode, None),)
+        self.do(Change("remove", inode, folder.below(name), entries=entries))
 
     def rename(self, source: Inode, old: str, to: Inode, new: str, *, swap: bool = False) -> None:
         """Renames atomically. With ``swap``, two files exchange their names."""
@@ -165,98 +136,158 @@ class Tree:
             return
         if other and other.entries and not swap:
             raise OSError(errno.ENOTEMPTY, new)
-        words = f"the rename of {source.below(old)} to {to.below(new)}"
-        self._set_names(words, (source, old, other if swap else None), (to, new, moved))
-
-    def _set_names(self, words: str, *entries: tuple[Inode, str, Inode | None]) -> None:
-        before = [(folder, name, folder.put(name, inode)) for folder, name, inode in entries]
-
-        def undo() -> None:
-            for folder, name, inode in before:
-                folder.put(name, inode)
-
-        self.moment += 1
-        self._journal.append(Change(self.moment, words, undo))
+        entries = Entry(source, old, moved, other if swap else None), Entry(to, new, other, moved)
+        self.do(Change("rename", moved, source.below(old), f"to {to.below(new)}", entries=entries))
 
     def resize(self, file: Inode, size: int) -> None:
         """Shortens a file, or appends zeros."""
-        if (old_size := file.content.size) == size:
-            return
-        removed = file.content.resize(size)
+        detail = f"to {size:,} bytes"
+        self.do(Change("truncate", file, detail=detail, size=size, attributes={"reserved": 0}))
 
-        def undo() -> None:
-            file.content.resize(old_size)
-            for at, data in removed.items():
-                file.content.write(at, data)
+    def write(self, file: Inode, at: int, data: bytes, *, mapped: bool = False) -> int:
+        """Returns the number of written bytes. A gap after the end of the file is a hole."""
+        self.do(change := Change("write", file, at=at, data=data, is_mapped=mapped))
+        return len(change.data)
 
-        self._touch(file)
-        words = f"the {'truncation' if size < old_size else 'extension'} of {file.path}"
-        self._journal.append(Change(self.moment, words, undo, file))
-
-    def write(self, file: Inode, at: int, data: bytes) -> None:
-        """Writes to a file. Each block is a change of its own, so a write can be torn."""
-        self._dirty[file] = None
-        content, end = file.content, at + len(data)
-        for block in range(at - at % BLOCK, end, BLOCK):
-            start = max(at, block)
-            part = data[start - at : block + BLOCK - at]
-            self._touch(file)
-            old = content.read(start, len(part))
-            file.unsynced.append(Write(self.moment, start, len(part), old, content.size))
-            content.write(start, part)
-
-    def _touch(self, file: Inode) -> None:
-        self.moment += 1
-        file.changed_ns, file.is_original = time.time_ns(), False
-
-    def sync(self, inode: Inode, began: int) -> None:
+    def sync(self, inode: Inode, began: int, *, data_only: bool = False) -> None:
         """Completes a sync of a file or folder that began at a moment."""
-        for change in self._journal:
-            if change.resized and change.moment <= began:
-                self._save(change.resized, change.moment)
-        self._journal = [it for it in self._journal if it.moment > began]
-        self._save(inode, began)
-
-    def _save(self, file: Inode, until: int) -> None:
-        file.unsynced = [it for it in file.unsynced if it.moment > until]
-        if not file.unsynced:
-            self._dirty.pop(file, None)
+        self.do(Change("sync", inode, began=began, is_data_only=data_only))
 
     def sync_all(self) -> None:
         """Makes everything durable."""
-        for inode in (self.root, *self._dirty):
-            self.sync(inode, self.moment)
+        if self.journal or self.dirty:
+            self.do(Change("writeback", self.root))
 
-    def lose_power(self) -> Loss:
-        """Undoes changes that are not durable. What is left is durable."""
-        kept = 0 if self._rng.random() < WORST else self._rng.randint(0, len(self._journal))
-        self._journal, undone = self._journal[:kept], self._journal[kept:]
-        lost: defaultdict[Inode, list[Write]] = defaultdict(list)
-        for change in reversed(undone):
-            if change.resized:
-                lost[change.resized] += change.resized.undo_writes(change.moment)
-            change.undo()
-        self.sync(self.root, self.moment)
-        for file in tuple(self._dirty):
-            lost[file] += file.undo_writes(undone[0].moment if undone else self.moment)
-            lost[file] += self.lose_writes(file)
-        loss = Loss({}, {}, [it.words for it in undone])
-        paths = {file: path for path, file in self.files().items()}
-        for file, writes in lost.items():
-            if writes and file in paths:
-                loss.written[paths[file]] = sum(it.size for it in writes)
-                loss.oldest[paths[file]] = writes[-1].moment
-        return loss
+    def do(self, change: Change) -> None:
+        """Makes a new change, unless the guard refuses it."""
+        if self.guard and (error := self.guard(change)):
+            self.do(Change(change.verb, change.inode, change.path, change.detail, has_failed=True))
+            raise OSError(error, change.path)
+        self.apply(change)
+        change.moment = self.moment
+        if self.observer:
+            self.observer(change)
 
-    def lose_writes(self, file: Inode) -> list[Write]:
-        """Undoes the newest unsynced writes of a file, and returns them, the newest first."""
-        self.sync(self.root, self.moment)
-        size = file.content.size
-        if self._rng.random() < WORST:
-            lost = file.undo_writes(0)
+    def apply(self, change: Change) -> None:
+        """Makes or repeats a change."""
+        inode = change.inode
+        if change.verb == "writeback":
+            self.settle()
+        elif change.began is not None:
+            self.save(inode, change.began, data_only=change.is_data_only)
         else:
-            lost = file.undo_writes(self._rng.choice([0, *(it.moment for it in file.unsynced)]))
-        if self._rng.random() < SIZE_FIRST:
-            file.content.resize(size)
-        self._save(file, self.moment)
-        return lost
+            self.moment += 1
+            if change.initial:
+                inode.become(change.initial)
+            if change.data or change.hole or change.size is not None:
+                self._change_content(inode, change)
+            vars(inode).update(change.attributes or (), copy=None)
+            for folder, name, _, new in change.entries:
+                folder.put(name, new)
+                folder.changed_ns = change.wall_ns
+            if change.entries:
+                self.journal.append(change)
+            if len(self.journal) > MAX_UNSYNCED:
+                self.settle(self.journal[MAX_UNSYNCED // 2].moment)
+            if len(inode.unsynced) > MAX_UNSYNCED:
+                self.settle(inode.unsynced[-MAX_UNSYNCED // 2].moment)
+
+    def _change_content(self, file: Inode, change: Change) -> None:
+        content, at, end = file.content, change.at, change.at + len(change.data)
+        file.changed_ns, file.is_original = change.wall_ns, False
+        self._clear(file, at, at + change.hole)
+        if change.size is not None and change.size != content.size:
+            self._step(file, RESIZE, None)
+            if change.size < content.size:
+                self._clear(file, change.size, content.size + BLOCK)
+            content.size = change.size
+        while at < end:
+            page, start = divmod(at, BLOCK)
+            part = change.data[at - change.at : at - change.at + BLOCK - start]
+            self.moment += 1
+            at += len(part)
+            self._step(file, page, patched(content.blocks.get(page), start, part), len(part), at)
+            content.size = max(content.size, at)
+
+    def _clear(self, file: Inode, at: int, end: int) -> None:
+        blocks, pages = file.content.blocks, range(at // BLOCK, -(-end // BLOCK))
+        for page in sorted(filter(pages.__contains__, blocks)) if at < end else ():
+            start = max(0, at - page * BLOCK)
+            zeros = ZEROS[start : end - page * BLOCK]
+            self._step(file, page, None if zeros == ZEROS else patched(blocks[page], start, zeros))
+
+    def _step(
+        self, file: Inode, page: int, block: bytes | None, size: int = 0, end: int = 0
+    ) -> None:
+        old = file.content.blocks.get(page)
+        moves = old is None or block is None
+        file.unsynced.append(Step(self.moment, page, old, file.content.size, size, end, moves))
+        file.content.put(page, block)
+        self.dirty[file] = None
+
+    def save(self, inode: Inode, until: int, *, data_only: bool = False) -> None:
+        """Makes durable what a sync saves that began at a moment."""
+        named = until
+        if data_only and stat.S_ISREG(inode.mode):
+            steps = (step for step in inode.unsynced if step.moves or step.end > step.old_size)
+            named = min(until, max((step.moment for step in steps), default=0))
+        self._save_pages(inode, until)
+        if saved := {
+            change
+            for change in self.journal
+            for folder, _, old, new in change.entries
+            if inode is folder or inode is old or inode is new
+            if change.moment <= named or (change.initial and change.moment <= until)
+        }:
+            saved = self.with_causes(saved)
+            self.journal = [change for change in self.journal if change not in saved]
+
+    def with_causes(self, changes: Iterable[Change]) -> set[Change]:
+        """Changes of the journal, and the earlier ones without which they are impossible."""
+        needed = set(changes)
+        names: set[tuple[Inode, str]] = set()
+        inodes: set[Inode] = set()
+        folders: set[Inode] = set()
+        moves_folder = False
+        for change in reversed(self.journal):
+            if (
+                change in needed
+                or moves_folder  # btrfs then commits everything, as the others always do.
+                or change.inode in folders
+                or not inodes.isdisjoint(change.inodes())
+                or any(entry[:2] in names for entry in change.entries)
+            ):
+                needed.add(change)
+                inodes |= change.inodes()
+                for folder, name, old, _ in change.entries:
+                    names.add((folder, name))
+                    folders.add(folder)
+                    moves_folder |= old is not None and stat.S_ISDIR(old.mode)
+        return needed
+
+    def _save_pages(self, file: Inode, until: int) -> None:
+        if file.unsynced:
+            file.unsynced, file.copy = [step for step in file.unsynced if step.moment > until], None
+        if not file.unsynced:
+            self.dirty.pop(file, None)
+
+    def settle(self, until: int | None = None) -> None:
+        """Makes everything durable up to a moment, by default the present one."""
+        until = self.moment if until is None else until
+        self.journal = [change for change in self.journal if change.moment > until]
+        for file in tuple(self.dirty):
+            self._save_pages(file, until)
+
+    def snapshot(self, inodes: Iterable[Inode] = ()) -> Snapshot:
+        """The present state of these inodes, by default of all that have a path."""
+        inodes = inodes or [self.root, *(inode for _, inode in self.root.walk())]
+        copies = {inode: inode.copy or inode.frozen() for inode in inodes}
+        return Snapshot(copies, tuple(self.journal), tuple(self.dirty), self.moment)
+
+    def restore(self, snapshot: Snapshot) -> None:
+        """Returns to an earlier state."""
+        for inode, copy in snapshot.copies.items():
+            if inode.copy is not copy:
+                inode.become(copy)
+        self.journal, self.dirty = [*snapshot.journal], dict.fromkeys(snapshot.dirty)
+        self.moment = snapshot.moment

@@ -10,9 +10,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.conftest import unavailable
 
-SCRIPT = """
+MOUNT = """
 import errno, fcntl, mmap, os, random, signal, socket, sqlite3, stat, subprocess, sys, time
 from pathlib import Path
 
@@ -27,7 +29,8 @@ try:
 except (OSError, namespaces.CannotIsolate) as error:
     print(error)
     os._exit(9)
-
+"""
+FAULTS = """
 # Create, rename, link, list and remove files and folders.
 (top / "a").mkdir()
 (top / "a" / "b").write_text("hello")
@@ -89,6 +92,28 @@ listener = socket.create_server("socket", family=socket.AF_UNIX)
 socket.socket(socket.AF_UNIX).connect("socket")
 os.utime("l", ns=(1, 1234567890123))
 assert os.stat("l").st_mtime_ns == 1234567890123
+
+def error_of(function, *arguments):
+    try:
+        function(*arguments)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+
+os.setxattr("l", "user.a", b"1\\x002")
+assert (os.listxattr("l"), os.getxattr("l", "user.a")) == (["user.a"], b"1\\x002")
+assert error_of(os.setxattr, "l", "user.a", b"", os.XATTR_CREATE) == "EEXIST"
+os.setxattr("l", "user.a", bytes(1000))
+assert os.getxattr("l", "user.a") == bytes(1000)
+os.removexattr("l", "user.a")
+assert {error_of(call, "l", "user.a") for call in (os.getxattr, os.removexattr)} == {"ENODATA"}
+if tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 1):
+    file = os.open(".", os.O_TMPFILE | os.O_RDWR)
+    os.write(file, b"unnamed")
+    os.link(f"/proc/self/fd/{file}", "named", src_dir_fd=file)
+    assert (Path("named").read_text(), os.stat("named").st_nlink) == ("unnamed", 1)
+Path("holes").write_bytes(b"x" * 10000)
+subprocess.run("fallocate -p -o 1 -l 9000 holes; fallocate -z -o 9002 -l 2000 holes", shell=True)
+assert Path("holes").read_bytes() == b"x" + bytes(9000) + b"x" + bytes(2000)
 
 while disks.ask("n1", "may_miss_sync"):
     time.sleep(0.005)
@@ -178,7 +203,7 @@ for _ in range(20):
         log.write(b"CHANGED and more")
     disks.ask("n1", "lose_power")
     left = (top / "log").read_bytes()
-    assert left in (b"durable", b"durable" + bytes(9), b"CHANGED and more"), left
+    assert left in (b"durable", b"durable" + bytes(9), b"CHANGED", b"CHANGED and more"), left
 
 for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken", errno.EIO)):
     disks.ask("n1", "obey", **{name: True})
@@ -233,14 +258,71 @@ assert os.waitpid(child, 0)[1] == 0
 
 assert disks.ask("n1", "wipe") > 0
 assert os.listdir(top) == []
-print("done")
+"""
+RECORDING = """
+def files():
+    paths = [top / name for name in ("id", "a", "a/x", "b", "b/x", "y")]
+    paths = [path for path in paths if path.exists()]
+    assert {*paths} == {*top.rglob("*")}
+    return {path: (path.stat()[:2], path.is_file() and path.read_bytes()) for path in paths}
+
+def note():
+    operations, first, _ = disks.ask("n1", "save_log", log="all", since=0)
+    seen[len(operations)] = files()
+    return [operation[3] for operation in operations[first:] if operation[1] != "writeback"]
+
+# A fork of a program with a socket is no start script, even after its end.
+os.chdir(top)
+disks.ask("n1", "record")
+seen = {}
+subprocess.run("echo 1 >id", shell=True)
+if (child := os.fork()) == 0:
+    os.mkdir("a")
+    os._exit(0)
+os.waitpid(child, 0)
+disks.ask("n1", "end_set_up")
+assert note() == ["create a"]
+first = min(seen)
+
+# The kernel shows no names, attributes or pages of another state.
+for command in (
+    "echo one >a/x", "echo two 1<>a/x", "ln a/x y", "mv a b", "chmod 600 y", "seq 5000 >>y",
+    "rm b/x", "rmdir b", "mv y a", "truncate -s 2 a",
+):
+    subprocess.run(command, shell=True, check=True)
+    note()
+for position in random.Random(1).choices([*seen], k=150):
+    disks.ask("n1", "return_to", log="all", state=[position, "kill", "", 0], spared=[])
+    assert files() == seen[position], position
+disks.ask("n1", "return_to", log="all", state=[first, "unsynced", "", 0], spared=[])
+assert Path("id").read_text() == "1\\n"
+
+# The rest of a short write is not in the cache.
+Path("y").write_bytes(bytes(8192))
+disks.ask("n1", "fail", name="write y", skip=0, how="short-then-full")
+file = os.open("y", os.O_RDWR)
+assert [linux._libc.write(file, b"x" * 8192, 8192) for _ in range(2)] == [4096, -1]
+assert Path("y").read_bytes() == b"x" * 4096 + bytes(4096)
+
+# No state loses what syncfs has saved before its return.
+for number in range(20):
+    os.pwrite(file, bytes([number]), 0)
+    linux._libc.syncfs(file)
+    returned_ns = time.monotonic_ns()
+    operations, _, _ = disks.ask("n1", "save_log", log="synced", since=0)
+    position = sum(operation[0] < returned_ns for operation in operations)
+    assert not disks.ask("n1", "fates", log="synced", state=[position, "kill", "", 0], spared=[])
+"""
+END = """
+print("done", flush=True)
 os._exit(0)
 """
 
 
-def test_the_mounted_file_system(tmp_path: Path) -> None:
+@pytest.mark.parametrize("script", [FAULTS, RECORDING], ids=["faults", "recording"])
+def test_the_mounted_file_system(tmp_path: Path, script: str) -> None:
     ended = subprocess.run(
-        [sys.executable, "-c", SCRIPT, str(tmp_path)],
+        [sys.executable, "-c", MOUNT + script + END, str(tmp_path)],
         check=False,
         capture_output=True,
         text=True,

@@ -27,7 +27,7 @@ def test_the_backup_undoes_damage_that_was_copied(disk, how):
     assert not disk.is_damage_in_place()
     disk.restore()
     disk.lose_power()
-    assert (tree.files(), content(log), log.links) == ({"log": log}, SOUND, 1)
+    assert (tree.files(), content(log), len(log.names)) == ({"log": log}, SOUND, 1)
 
 
 def test_a_repair_undoes_all_damages_and_keeps_later_writes(disk):
@@ -68,7 +68,7 @@ def test_mapped_pages_are_kept_and_their_sync_fails(disk, trouble):
 
 
 def test_a_loss_names_an_emptied_file_first(disk):
-    disk.tree._rng.random = lambda: 0.5  # Every unsynced write is lost, and so is its size.
+    disk._rng.random = lambda: 0.5  # Every unsynced write is lost, and so is its size.
     logs = [create(disk.tree, f"log{number}", b"x") for number in range(20)]
     identity = create(disk.tree, "me")
     disk.settle_all()

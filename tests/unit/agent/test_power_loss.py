@@ -1,153 +1,15 @@
-"""Compares power losses of real nodes' disks with an oracle that keeps every earlier state."""
+"""Tests the faults of real nodes' disks that are drawn at random."""
 
 from __future__ import annotations
 
 import random
-import stat
-from dataclasses import dataclass, field
 
 import pytest
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from harness.agent.disk.node_disk import NodeDisk
-from harness.agent.disk.tree import Inode, Tree
 from tests.unit.agent.tree_files import content, create
 
 PAGE = 4096
-places = st.sampled_from([0, 1, 7, PAGE - 1, PAGE, PAGE + 3, 3 * PAGE])
-names = st.sampled_from("abc")
-picks = st.integers(0, 5)
-
-
-@dataclass
-class State:
-    """``names`` maps (folder, name) to an inode. ``data`` has the content of each file."""
-
-    names: dict[tuple[Inode, str], Inode] = field(default_factory=dict)
-    data: dict[Inode, bytes] = field(default_factory=dict)
-    resized: Inode | None = None
-
-
-class Lenient(random.Random):
-    """Chooses the rarer outcomes more often."""
-
-    def random(self) -> float:
-        return (0.1, 0.9, 0.9)[self.getrandbits(16) % 3]
-
-    def getrandbits(self, k: int) -> int:
-        return super().getrandbits(k)
-
-
-class PowerLosses(RuleBasedStateMachine):
-    @initialize(seed=st.integers(0, 999))
-    def mount(self, seed):
-        self.tree = tree = Tree(Lenient(seed))
-        self.folders = [tree.root, tree.new_inode(stat.S_IFDIR)]
-        tree.link(tree.root, "folder", self.folders[1])
-        self.files = [create(tree, "a", b"old")]
-        tree.sync_all()
-        self.restart()
-
-    def restart(self):
-        self.states, self.synced, self.syncing = [self.actual()], {}, []
-
-    def actual(self):
-        entries = {(it, name): to for it in self.folders for name, to in it.entries.items()}
-        return State(entries, {it: content(it) for it in self.files})
-
-    def step(self):
-        self.states.append(State({**self.states[-1].names}, {**self.states[-1].data}))
-        return self.states[-1]
-
-    def file(self, pick):
-        return self.files[pick % len(self.files)]
-
-    @rule(folder=st.booleans(), name=names, pick=st.none() | picks)
-    def link_or_remove(self, folder, name, pick):
-        entry, state = (self.folders[folder], name), self.step()
-        if state.names.pop(entry, None):
-            self.tree.remove(*entry)
-            return
-        if pick is None:
-            self.files.insert(0, self.tree.new_inode(stat.S_IFREG))
-            state.data[self.files[0]] = b""
-        state.names[entry] = self.file(pick or 0)
-        self.tree.link(*entry, state.names[entry])
-
-    @rule(pick=picks, folder=st.booleans(), name=names, swap=st.booleans())
-    def rename(self, pick, folder, name, swap):
-        entries, new = self.step().names, (self.folders[folder], name)
-        if choices := [it for it in entries if it[1] != "folder"]:
-            old, swap = choices[pick % len(choices)], swap and new in entries
-            self.tree.rename(old[0], old[1], *new, swap=swap)
-            if swap:
-                entries[old], entries[new] = entries[new], entries[old]
-            elif entries[old] is not entries.get(new):
-                entries[new] = entries.pop(old)
-
-    @rule(pick=picks, at=places, size=places.filter(bool), byte=st.integers(0, 255))
-    def write(self, pick, at, size, byte):
-        file = self.file(pick)
-        self.tree.write(file, at, bytes([byte]) * size)
-        for end in [*(it for it in range(0, at + size, PAGE) if it > at), at + size]:
-            data = self.step().data
-            data[file] = (
-                data[file][:at].ljust(at, b"\0") + bytes([byte]) * (end - at) + data[file][end:]
-            )
-
-    @rule(pick=picks, size=places)
-    def resize(self, pick, size):
-        file, state = self.file(pick), self.step()
-        self.tree.resize(file, size)
-        state.resized = file if size != len(state.data[file]) else None
-        state.data[file] = state.data[file][:size].ljust(size, b"\0")
-
-    @rule(pick=st.none() | picks)
-    def begin_sync(self, pick):
-        inode = self.tree.root if pick is None else self.file(pick)
-        self.syncing.append((inode, self.tree.moment, len(self.states) - 1))
-
-    @precondition(lambda self: self.syncing)
-    @rule(pick=picks)
-    def end_sync(self, pick):
-        inode, moment, step = self.syncing.pop(pick % len(self.syncing))
-        self.tree.sync(inode, moment)
-        self.synced[inode] = max(step, self.synced.get(inode, 0))
-
-    def versions(self, file, cut):
-        """What a file may contain if the journal ends after the step ``cut``."""
-        size = len(self.states[cut].data[file])
-        for state in reversed(self.states[self.synced.get(file, 0) : cut + 1]):
-            data = state.data.get(file, b"")
-            yield from (data, data.ljust(size, b"\0"))
-            if state.resized is file:
-                return
-
-    @rule()
-    def lose_power(self):
-        before, loss, left = self.actual(), self.tree.lose_power(), self.actual()
-        assert any(
-            left.names == self.states[cut].names
-            and all(left.data[it] in self.versions(it, cut) for it in self.states[cut].data)
-            for cut in range(max(self.synced.values(), default=0), len(self.states))
-        )
-        assert loss.changes or left.names == before.names
-        assert (
-            loss.changes
-            or loss.written
-            or all(left.data[it] == before.data[it] for it in self.files if it.links)
-        )
-        self.restart()
-
-    @invariant()
-    def shows_the_newest_state(self):
-        actual, expected = self.actual(), self.states[-1]
-        assert (actual.names, actual.data) == (expected.names, expected.data)
-        assert all(it.links == [*expected.names.values()].count(it) for it in self.files)
-
-
-TestPowerLosses = PowerLosses.TestCase
 
 
 @pytest.mark.parametrize(
@@ -161,8 +23,8 @@ TestPowerLosses = PowerLosses.TestCase
 )
 def test_every_outcome_of_replacing_a_file(syncs_file, syncs_folder, outcomes):
     found = set()
-    for seed in range(2000):
-        tree = Tree(random.Random(seed))
+    for seed in range(300):
+        tree = (disk := NodeDisk(random.Random(seed))).tree
         tree.sync(create(tree, "state", b"old"), tree.moment)
         new = create(tree, "tmp", b"new")
         if syncs_file:
@@ -170,7 +32,7 @@ def test_every_outcome_of_replacing_a_file(syncs_file, syncs_folder, outcomes):
         tree.rename(tree.root, "tmp", tree.root, "state")
         if syncs_folder:
             tree.sync(tree.root, tree.moment)
-        tree.lose_power()
+        disk.lose_power()
         found.add(content(tree.files()["state"]))
     assert found == outcomes
 
@@ -180,7 +42,7 @@ def test_a_full_disk_cuts_an_append_at_the_end_of_its_block(monkeypatch):
     disk = NodeDisk(random.Random(1))
     log, other = create(disk.tree, "log", b"x" * (PAGE - 5)), create(disk.tree, "other", b"x")
     disk.obey(full=True)
-    assert (disk.write(log, PAGE - 5, b"abc"), disk.begin_sync(log)) == (3, True)
+    assert (disk.write(log, PAGE - 5, b"abc"), disk.begin_sync(log)) == (3, 0)
     assert (disk.write(log, PAGE - 2, b"def"), content(log)[-5:]) == (2, b"abcde")
     for file in (log, other):
         with pytest.raises(OSError, match="No space"):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import stat
 
-from harness.agent.disk.tree import Inode, Tree
+from harness.agent.disk.inode import Inode
+from harness.agent.disk.tree import Tree
 
 
 def content(file: Inode) -> bytes:

@@ -1,0 +1,39 @@
+"""Fails one chosen file operation (:meth:`harness.core.crash_states.RecordsFiles.fail`)."""
+
+from __future__ import annotations
+
+import errno
+from dataclasses import dataclass
+
+from harness.agent.disk.in_memory import SECTOR
+from harness.agent.disk.inode import Inode
+from harness.agent.disk.states import pattern_of
+from harness.agent.disk.tree import Change
+
+
+@dataclass
+class Failure:
+    """An order to fail an operation. The next write to the file ``full`` fails too."""
+
+    name: str
+    skip: int
+    how: str
+    full: Inode | None = None
+
+    def error_of(self, change: Change) -> int:
+        """Counts an operation, and returns its errno or 0. May shorten a write instead."""
+        if change.is_mapped or change.has_failed or change.began is not None:
+            return 0  # A sync fails at its start.
+        if change.data and change.inode is self.full:
+            self.full = None
+            return errno.ENOSPC
+        if f"{change.verb} {pattern_of(change.path or change.inode.path)}" != self.name:
+            return 0
+        self.skip -= 1
+        if self.skip != -1:
+            return 0
+        if self.how.startswith("short") and (half := len(change.data) // 2):
+            change.data, change.has_failed = change.data[: half - half % SECTOR or half], True
+            self.full = change.inode if self.how == "short-then-full" else None
+            return 0
+        return errno.EIO if self.how == "io-error" else errno.ENOSPC

@@ -1,0 +1,104 @@
+"""A file or folder of a real node's disk, with the earlier versions of its unsynced pages."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from harness.agent.disk.content import Content
+
+RESIZE = -1
+"""In place of a page: the step has set the size of the file."""
+
+
+class Step(NamedTuple):
+    """An unsynced change of one page.
+
+    Attributes:
+        old, old_size: the page and the size of the file before it. None is a hole.
+        size: the number of written bytes. 0 if a truncation or a new hole has cleared them.
+        end: the position after the written bytes.
+        moves: whether it has allocated or freed the page's block, which needs the journal.
+    """
+
+    moment: int
+    page: int
+    old: bytes | None
+    old_size: int
+    size: int
+    end: int
+    moves: bool
+
+
+@dataclass(eq=False, repr=False)
+class Inode:
+    """A file, folder, symbolic link, socket or pipe.
+
+    Attributes:
+        names: the folder and the name of each link to it.
+        last_path: the path of the link that was removed last.
+        unsynced: the steps that a power loss can undo, the oldest first.
+        is_original: whether it was on the disk before the server started, and is unchanged.
+        reserved: the end of the space that fallocate(2) has reserved. It may exceed the size.
+        copy: the result of :meth:`frozen`. Each change must reset it.
+    """
+
+    number: int
+    mode: int
+    owner: tuple[int, int] = (0, 0)
+    target: str = ""
+    names: tuple[tuple[Inode, str], ...] = ()
+    last_path: str = ""
+    content: Content = field(default_factory=Content)
+    entries: dict[str, Inode] = field(default_factory=dict)
+    xattrs: Mapping[str, bytes] = field(default_factory=dict)
+    changed_ns: int = field(default_factory=time.time_ns)
+    unsynced: list[Step] = field(default_factory=list)
+    is_original: bool = False
+    reserved: int = 0
+    copy: Inode | None = None
+
+    @property
+    def path(self) -> str:
+        """The newest path. That of the root is empty."""
+        return Inode.below(*self.names[-1]) if self.names else self.last_path
+
+    def has_space(self, end: int) -> bool:
+        """Whether the file has its blocks up to a position. Holes count as allocated."""
+        return end <= max(self.content.size, self.reserved)
+
+    def below(self, name: str) -> str:
+        """The path of an entry of this folder."""
+        return f"{self.path}/{name}".lstrip("/")
+
+    def walk(self) -> Iterator[tuple[str, Inode]]:
+        """Everything in this folder and below it, each after its path."""
+        for name, inode in sorted(self.entries.items()):
+            yield self.below(name), inode
+            yield from inode.walk()
+
+    def put(self, name: str, inode: Inode | None) -> None:
+        """Sets or removes an entry of this folder."""
+        self.copy = None
+        if old := self.entries.pop(name, None):
+            old.names = tuple(link for link in old.names if link != (self, name))
+            old.last_path, old.copy = self.below(name), None
+        if inode:
+            self.entries[name] = inode
+            inode.names, inode.copy = (*inode.names, (self, name)), None
+
+    def frozen(self) -> Inode:
+        """A copy that nothing changes. It is the same object until this inode changes."""
+        if self.copy is None:
+            copy = object.__new__(Inode)
+            copy.become(self)
+            self.copy, copy.copy = copy, None
+        return self.copy
+
+    def become(self, copy: Inode) -> None:
+        """Returns to a frozen copy. The inode keeps its identity, which mounts rely on."""
+        vars(self).update(vars(copy), entries={**copy.entries}, unsynced=[*copy.unsynced])
+        self.content = Content(copy.content.size, copy.content.blocks.copy(), copy.content.digest)
+        self.copy = copy

@@ -1,0 +1,156 @@
+"""Chooses the crash states of a tree that are worth a trial, and tells equal ones apart.
+
+:mod:`harness.core.crash_states` explains the kinds. All samples depend only on the tree.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import random
+from collections.abc import Iterator, Sequence
+from typing import TypeVar
+
+from harness.agent.disk import points
+from harness.agent.disk.content import page_digest
+from harness.agent.disk.in_memory import BLOCK, SECTOR
+from harness.agent.disk.inode import Inode
+from harness.agent.disk.losses import ALL, Loss, Remains
+from harness.agent.disk.tree import Change, Tree
+
+KILL, CUT_WRITE, UNSYNCED, NAMES = "kill", "cut write", "unsynced", "names"
+POWER_KINDS = UNSYNCED, NAMES, "tail", "zeros", "reordered", "torn"
+WORST = 0.6
+"""The probability that a random power loss keeps nothing that was not synced."""
+_FEW = 4
+_MANY = 16
+_Item = TypeVar("_Item")
+
+pattern_of = functools.lru_cache(1 << 12)(points.pattern_of)
+
+
+def _sample(items: Sequence[_Item], count: int) -> Sequence[_Item]:
+    """At most ``count`` items at equal distances, with the first and the last one."""
+    if len(items) <= count:
+        return items
+    return [items[index * (len(items) - 1) // (count - 1)] for index in range(count)]
+
+
+def cuts(write: Change) -> Sequence[int]:
+    """After how many bytes a kill can end a write. The kernel always finishes a mapped one."""
+    sizes = range(BLOCK - write.at % BLOCK, len(write.data), BLOCK)
+    return () if write.is_mapped else _sample(sizes, _MANY)
+
+
+def files_at_risk(tree: Tree) -> dict[str, list[Inode]]:
+    """The files with unsynced steps, by pattern. The empty pattern is last, and has all."""
+    groups: dict[str, list[Inode]] = {}
+    for file in tree.dirty:
+        if file.names:
+            groups.setdefault(pattern_of(file.path), []).append(file)
+    return {**groups, "": [*tree.dirty]}
+
+
+def name_losses(tree: Tree) -> dict[str, list[Loss]]:
+    """The losses of the kind ``NAMES``, by the pattern of the folder with the first lost change."""
+    groups: dict[str, list[Loss]] = {}
+    for change in (*_sample(tree.journal[:-_MANY], _FEW), *tree.journal[-_MANY:])[::-1]:
+        pattern = pattern_of(change.entries[-1].folder.path)
+        groups.setdefault(pattern, []).append(Loss(journal=change.moment - 1))
+    return {**groups, "": [Loss(journal=0)]}
+
+
+def data_losses(kind: str, files: Sequence[Inode], *, is_all: bool = False) -> Iterator[Loss]:
+    """The losses of another kind in some files. With ``is_all``, folders lose changes too."""
+    hit = dict.fromkeys(files)
+    steps = [step for file in files for step in file.unsynced]
+    moments = sorted(step.moment - 1 for step in steps if step.size)
+    if kind == KILL:
+        yield Loss()
+    elif kind == UNSYNCED:
+        if is_all:
+            yield Loss(hit, 0, 0, 0)
+        yield Loss(hit, 0, 0)
+        if not is_all:
+            yield from (Loss([file], 0, 0) for file in _sample(files, _FEW) if len(files) > 1)
+            truncations = sorted({step.moment - 1 for step in steps if not step.size})
+            yield from (Loss(hit, 0, 0, moment) for moment in _sample(truncations, _FEW))
+    elif kind == "tail":
+        for moment in _sample(moments[1:], _FEW if is_all else _MANY):
+            yield Loss(hit, moment, moment, moment if is_all else ALL)
+    elif kind == "zeros":
+        yield from (Loss(hit, moment) for moment in _sample(moments, _FEW))
+    elif kind == "torn":
+        yield from _tears(files)
+    elif kind == "reordered" and moments:
+        yield Loss(hit, growth=0)
+        pages = [*{(file, step.page): 0 for file in files for step in file.unsynced if step.size}]
+        for page in () if is_all else _sample(pages, _MANY):
+            yield Loss([page[0]], pages={page: 0})
+            yield Loss(hit, 0, pages={page: ALL})
+        if len(pages) == _FEW:  # Only the pairs are missing from all subsets.
+            for pair in itertools.combinations(pages, 2):
+                yield Loss(hit, pages=dict.fromkeys(pair, 0))
+        rng = random.Random(moments[-1])
+        for _ in range(_FEW):
+            versions = {page: rng.choice((0, ALL, rng.choice(moments))) for page in pages}
+            growth, journal = (rng.choice((ALL, rng.choice(moments))) for _ in range(2))
+            yield Loss(hit, ALL, growth, journal if is_all else ALL, versions)
+
+
+def _tears(files: Sequence[Inode]) -> Iterator[Loss]:
+    # A new block becomes a part of its file only after it was written completely.
+    last = {(file, step.page): step for file in files for step in file.unsynced}
+    places = [place for place, step in last.items() if step.size and step.old]
+    for file, page in _sample(places, _FEW):
+        step, new = last[file, page], file.content.blocks[page]
+        sectors = (slice(at, at + SECTOR) for at in range(0, BLOCK, SECTOR))
+        changed = [part.start for part in sectors if step.old and step.old[part] != new[part]]
+        for at in _sample(changed[1:], 3):
+            for tear in slice(0, at), slice(at, BLOCK):
+                yield Loss([file], pages={(file, page): step.moment - 1}, tear=tear)
+
+
+def losses_of(tree: Tree, kind: str, pattern: str) -> list[Loss]:
+    """The variants of a power loss."""
+    if kind == NAMES:
+        return name_losses(tree).get(pattern, [])
+    return [*data_losses(kind, files_at_risk(tree).get(pattern, []), is_all=not pattern)]
+
+
+def draw(tree: Tree, rng: random.Random, file: Inode | None = None) -> Loss:
+    """A random power loss, or a loss of only the data of one file."""
+    kind = "" if rng.random() < WORST else rng.choice((KILL, *POWER_KINDS))
+    if file:
+        losses = (loss for loss in data_losses(kind, [file]) if loss.journal == ALL)
+        return rng.choice([*losses] or [Loss([file], 0, 0)])
+    pattern = rng.choice([*(name_losses(tree) if kind == NAMES else files_at_risk(tree))])
+    variants = losses_of(tree, kind, rng.choice(("", pattern)))
+    return rng.choice(variants or losses_of(tree, UNSYNCED, "")[:1])
+
+
+def digest(inode: Inode, names: Sequence[tuple[Inode, str]], left: Remains | None = None) -> int:
+    """An inode's share of a hash of all files. Shares are combined by exclusive or."""
+    content, total = inode.content, 0
+    pages, size = content.digest, left.size if left else content.size
+    for page, block in left.blocks.items() if left and names else ():
+        pages ^= page_digest(page, block) ^ page_digest(page, content.blocks.get(page))
+    attributes = inode.mode, inode.owner, inode.target, *inode.xattrs.items()
+    for folder, name in names:
+        total ^= hash((folder.number, name, size, pages, attributes))
+    return total
+
+
+def difference(tree: Tree, loss: Loss) -> int:
+    """How a loss changes the hash of all files."""
+    remains, total = loss.remains(tree), 0
+    names = {file: [*file.names] for file in remains}
+    for change in reversed(loss.undone(tree)):
+        for folder, name, old, new in change.entries:
+            if new:
+                names.setdefault(new, [*new.names]).remove((folder, name))
+            if old:
+                names.setdefault(old, [*old.names]).append((folder, name))
+    for inode, left in names.items():
+        total ^= digest(inode, inode.names) ^ digest(inode, left, remains.get(inode))
+    return total
