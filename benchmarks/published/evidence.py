@@ -18,6 +18,7 @@ FILES = {
     "verdict": "verdict.json",
     "faults": "faults.jsonl",
     "logs": "nodes/*/log.txt",
+    "history": "history.jsonl",
     "script": "anomaly.sql",
 }
 """The files of a run for each key of the evidence. The key ``command`` needs no file."""

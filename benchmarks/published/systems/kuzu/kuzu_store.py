@@ -1,22 +1,27 @@
 """Registers and sets in Kuzu."""
 
+from threading import Lock
 from typing import Any
 
 import kuzu
 
+from harness import Node
+
 
 class Database:
-    fatal = ()
+    shared = True
 
-    def __init__(self, folder: str) -> None:
-        self.db = kuzu.Database(f"{folder}/test", buffer_pool_size=1 << 28, max_db_size=1 << 32)
+    def __init__(self, node: Node) -> None:
+        self._lock = Lock()
+        self.db = kuzu.Database(f"{node.data}/test", buffer_pool_size=1 << 28, max_db_size=1 << 32)
         self.connection = kuzu.Connection(self.db)
         self._run("CREATE NODE TABLE IF NOT EXISTS Register (k STRING, v INT64, PRIMARY KEY (k))")
         self._run("CREATE NODE TABLE IF NOT EXISTS Item (id SERIAL PRIMARY KEY, k STRING, v INT64)")
 
     def _run(self, statement: str, **values: object) -> list[Any]:
-        result = self.connection.execute(statement, values)
-        return [result.get_next()[0] for _ in iter(result.has_next, False)]
+        with self._lock:
+            result = self.connection.execute(statement, values)
+            return [result.get_next()[0] for _ in iter(result.has_next, False)]
 
     def read(self, key: str) -> Any:
         if found := self._run("MATCH (it:Register {k: $k}) RETURN it.v", k=key):

@@ -1,22 +1,27 @@
 """Registers and sets in Turso, which syncs each commit by default."""
 
 from importlib.metadata import version
+from threading import Lock
 from typing import Any
 
 import turso
 
+from harness import Node
+
 
 class Database:
-    fatal = ()
+    shared = True
 
-    def __init__(self, folder: str) -> None:
-        self.db = turso.connect(f"{folder}/test.db", isolation_level=None)
+    def __init__(self, node: Node) -> None:
+        self._lock = Lock()
+        self.db = turso.connect(f"{node.data}/test.db", isolation_level=None)
         self._run("CREATE TABLE IF NOT EXISTS registers (k TEXT PRIMARY KEY, v BIGINT)")
         self._run("CREATE TABLE IF NOT EXISTS sets (k TEXT, v BIGINT)")
         self._run("CREATE INDEX IF NOT EXISTS sets_k ON sets (k)")
 
     def _run(self, statement: str, *values: object) -> list[Any]:
-        return [row[0] for row in self.db.execute(statement, values).fetchall()]
+        with self._lock:
+            return [row[0] for row in self.db.execute(statement, values).fetchall()]
 
     def read(self, key: str) -> Any:
         if found := self._run("SELECT v FROM registers WHERE k = ?", key):
