@@ -25,6 +25,7 @@ nav:
       - clients.md
       - workloads.md
       - sql.md
+      - embedded.md
       - application.md
       - logs.md
       - watch.md

@@ -212,7 +212,7 @@ def spec_command(spec: RunSpec) -> str:
             value = spec.asked_nemeses
         if declared.name == "yes" or (declared.name == "nodes" and spec.hosts):
             continue  # A copied command must ask again. The hosts are the nodes.
-        derived = declared.name == "target" and (spec.client or spec.sql)
+        derived = declared.name == "target" and bool(spec.client or spec.sql)
         derived = derived or (declared.name == "client" and value in (spec.workload, spec.embedded))
         # Only a time limit that the user has set applies to a consumer group.
         is_promise = declared.name == "recovery_timeout_s" and declared.name in spec.given

@@ -66,8 +66,9 @@ class Agent:
         self._bridge = bridge
         self._channel = channel
         self._machines: dict[str, Machine] = {}
+        self._forked: dict[str, forks.Fork] = {}
         self._fork_servers: dict[str, forks.ForkServer] = {}
-        self._first: dict[str, subprocess.Popen[bytes] | forks.Fork] = {}
+        self._first: dict[str, subprocess.Popen[bytes]] = {}
         """The first process of each server that the agent has started."""
         self._probes = Probes()
         self._links: Links | None = None
@@ -412,8 +413,9 @@ class Agent:
             if node not in self._fork_servers:
                 self._fork_servers[node] = forks.ForkServer(self._machine(node), argv, env)
             if fork := await self._fork_servers[node].fork():
-                self._first[node] = fork
+                self._forked[node] = fork
                 return {"pid": fork.pid}
+        self._forked.pop(node, None)
         pid = processes.spawn(self._machine(node), argv, env, skew)
         self._first[node] = processes.child_of(pid)
         return {"pid": pid}
@@ -442,7 +444,8 @@ class Agent:
         state, pid = processes.state(self._server(node)())
         if state == "gone" and node in self._first:
             with suppress(subprocess.TimeoutExpired):  # A tracer gets the exit code first.
-                return {"state": state, "pid": pid, "exit_code": self._first[node].wait(0.1)}
+                first = self._forked.get(node) or self._first[node]
+                return {"state": state, "pid": pid, "exit_code": first.wait(0.1)}
         return {"state": state, "pid": pid}
 
     def _do_wipe(self, node: str, keep: list[str]) -> Answer:

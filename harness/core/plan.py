@@ -244,8 +244,8 @@ class RunSpec:
     client_processes: int = _named(
         0,
         "--client-processes",
-        "The number of processes for the clients, which then share no objects. 0 lets the "
-        "harness choose.",
+        "The number of processes for the clients, which then share no objects. A client program "
+        "then gets request ids. 0 lets the harness choose.",
         least=0,
         most=64,
     )

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import secrets
 from dataclasses import dataclass
+from random import Random
 
 from harness.core.operations import Call, Completion
 from harness.core.protocols import Client
@@ -48,13 +48,14 @@ class FreshKeys:
         await self.client.close()
 
 
-def with_fresh_keys(client: MakeClient) -> MakeClient:
+def with_fresh_keys(client: MakeClient, seed: int | None = None) -> MakeClient:
     """Wraps a target's ``client`` function, so that clients use keys that no other run uses.
 
-    All these clients add the same random ending to their keys.
+    All these clients add the same random ending to their keys. ``seed`` decides it, if given.
     """
-    ending = f"-{secrets.token_hex(4)}"
-    offset = STRIDE * (1 + secrets.randbelow(EXACT // STRIDE - 1))
+    rng = Random(seed)
+    ending = f"-{rng.randbytes(4).hex()}"
+    offset = STRIDE * (1 + rng.randrange(EXACT // STRIDE - 1))
     return lambda cluster, node, process: FreshKeys(client(cluster, node, process), ending, offset)
 
 

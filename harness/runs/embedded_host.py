@@ -5,16 +5,31 @@ from __future__ import annotations
 import faulthandler
 import json
 import os
+import signal
+import socket
 from dataclasses import replace
+from functools import partial
 from importlib import import_module
 from operator import attrgetter
 
 from harness.agent.servers.forks import serve_forks
 from harness.core.user_code import add_user_class, import_file
-from harness.target.adapters.embedded.host import EmbeddedNode, crash, serve
+from harness.target.adapters.custom.shared_program import SharedProgram
+from harness.target.adapters.embedded.host import EmbeddedNode, crash, exit_like, serve
 from harness.target.adapters.embedded.sql import UrlDatabase
 from harness.target.adapters.embedded.wire import VARIABLE, Library
 from harness.target.adapters.sql.url import Url
+
+
+class _Program(SharedProgram):
+    argv: tuple[str, ...]
+
+    def __init__(self, _node: EmbeddedNode) -> None:
+        # A clean stop closes its input. Without a socket, it would count as a start script.
+        ignore = partial(signal.signal, signal.SIGTERM, signal.SIG_IGN)
+        with socket.socket() as held:
+            passed = [held.fileno()]
+            super().__init__(self.argv, exit_like, stderr=None, pass_fds=passed, preexec_fn=ignore)
 
 
 def main(node: str, data: str) -> None:
@@ -22,14 +37,15 @@ def main(node: str, data: str) -> None:
     faulthandler.enable()
     library = Library(*json.loads(os.environ[VARIABLE]))
     try:
-        kind = _load(library, data)
-        serve_forks()
+        kind = serve_forks(partial(_load, library, data))
         serve(kind, EmbeddedNode(node, data, library.isolation), library)
     except BaseException:
         crash()
 
 
 def _load(library: Library, data: str) -> object:
+    if library.argv:
+        return type("Program", (_Program,), {"argv": library.argv})
     if library.url:
         url = Url.parse(library.url)
         url = replace(url, database=url.database.replace("{data}", data))

@@ -123,7 +123,6 @@ class OfThisTest(witness_client.Witness):
     "options",
     [
         {"runtime": "sim"},
-        witness("", client="cat"),
         witness("", client=OfThisTest),
         witness("Witness", workload="lock"),
     ],

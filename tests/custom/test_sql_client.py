@@ -326,7 +326,7 @@ def test_the_primary_gets_the_tables_and_counts_as_the_leader():
 
 
 def test_a_node_with_the_tables_of_an_earlier_run_is_not_ready(monkeypatch):
-    async def once(problem, _timeout_s):
+    async def once(problem, _timeout_s, _pause_s):
         raise NodeFailure(await problem())
 
     monkeypatch.setattr("harness.target.adapters.sql.target.await_ready", once)

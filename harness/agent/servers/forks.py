@@ -2,7 +2,7 @@
 
 A *fork server* is a second process with the server's command. It stops after the imports, and forks
 once for each start. It is outside the node's network, so faults do not reach it. Until it is ready,
-and if a fork would not be safe, the server starts as usual.
+the server starts as usual. If a library is not safe to fork, each fork imports that library again.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ import gc
 import os
 import socket
 import subprocess
-from collections.abc import Mapping, Sequence
+import sys
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from harness.agent.servers.processes import LOG, environment, reap_later
 
 VARIABLE = "HARNESS_FORK_SERVER"
 """Is 1 in the environment of a server that calls :func:`serve_forks`."""
-_SERVING = "serving"
+_AFTER_LOAD, _BEFORE_LOAD = "after load", "before load"
 
 
 class Fork:
@@ -45,7 +46,7 @@ class ForkServer:
     def __init__(self, machine: Machine, argv: Sequence[str], env: Mapping[str, str]) -> None:
         self._machine = machine
         self._orders, theirs = _pair()
-        env, null = {**environment(machine, env), VARIABLE: _SERVING}, subprocess.DEVNULL
+        env, null = {**environment(machine, env), VARIABLE: _AFTER_LOAD}, subprocess.DEVNULL
         with theirs:
             reap_later(
                 subprocess.Popen(
@@ -71,12 +72,19 @@ def _pair() -> tuple[socket.socket, socket.socket]:
     return ours, theirs
 
 
-def serve_forks() -> None:
-    """Returns at once in an ordinary server. In a fork server, it returns in each fork."""
-    if os.environ.get(VARIABLE) != _SERVING:
-        return
-    if not _can_fork():
-        os._exit(0)
+def serve_forks(load: Callable[[], object]) -> object:
+    """Returns the result of ``load``, which imports a library. A fork server returns in forks."""
+    if os.environ.get(VARIABLE) == _BEFORE_LOAD:
+        _serve()
+    loaded = load()
+    if os.environ.get(VARIABLE) == _AFTER_LOAD:
+        if not _can_fork():
+            os.execve(sys.executable, sys.orig_argv, {**os.environ, VARIABLE: _BEFORE_LOAD})
+        _serve()
+    return loaded
+
+
+def _serve() -> None:
     gc.freeze()  # A collection in a fork would copy all pages.
     orders = socket.socket(fileno=0)
     orders.send(b".")

@@ -48,6 +48,7 @@ class TargetOptions:
         application: the user's own operations, if they are the workload.
         client_processes: also an option of :class:`~harness.core.plan.RunSpec`.
         host: gives the command of the server, if the system is an embedded library.
+        shared_program: gives a client of a node the process that it shares with others, if any.
         restores_disks: whether the data of another run with the same plan may be put on the disks.
     """
 
@@ -77,6 +78,7 @@ class TargetOptions:
     application: Application | None = None
     client_processes: int = 0
     host: Callable[[Place], ServerSpec] | None = None
+    shared_program: Callable[..., object] | None = None
     restores_disks: bool = False
 
 

@@ -33,7 +33,11 @@ FIELDS: Mapping[str, Field[Any]] = {
 
 _WORKLOADS = {
     **dict.fromkeys(("write", "put"), "register"),
-    "add": "set", "append": "append", "enqueue": "queue", "transfer": "bank", "poll": "log",
+    "add": "set",
+    "append": "append",
+    "enqueue": "queue",
+    "transfer": "bank",
+    "poll": "log",
 }
 """The default workload of an embedded class, by the first of these methods that it has."""
 
@@ -77,7 +81,8 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
     spec = RunSpec(**values, given=given)
     if spec.is_embedded:
         defaults = {"nodes": 1, "nemeses": ("kill", "power"), "client": spec.embedded}
-        spec = RunSpec(**defaults | values, given=given)
+        values = {**defaults, **values}
+        spec = RunSpec(**values, given=given)
     learn_secrets(spec)  # An error in the user's files may quote them.
     spec = _with_defaults(_with_application(spec))
     if not spec.time_limit_s:

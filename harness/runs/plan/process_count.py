@@ -25,7 +25,9 @@ def process_count(spec: RunSpec, system: System, workload: Workload) -> int:
     Raises:
         UsageError: ``--client-processes`` asks for several, but these clients need one.
     """
-    if spec.is_embedded:  # The option counts the processes in the node.
+    if (
+        spec.is_embedded or system.client is ClientKind.PROGRAM
+    ):  # The target starts their processes.
         return 1
     if spec.client_processes > 1 and (reason := _needs_one(spec, system, workload)):
         raise UsageError(f"--client-processes does not work here, because {reason}. Remove it.")
@@ -41,7 +43,7 @@ def process_count(spec: RunSpec, system: System, workload: Workload) -> int:
 
 def _needs_one(spec: RunSpec, system: System, workload: Workload) -> str:
     """Why the clients cannot run in other processes, or an empty text."""
-    if system.client in (ClientKind.PROGRAM, ClientKind.MAELSTROM):
+    if system.client is ClientKind.MAELSTROM:
         return "each program is a process already"
     if not isinstance(system.target, CustomTarget):
         return f"target {system.target.name} has no client class"

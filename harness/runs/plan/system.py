@@ -218,7 +218,8 @@ class System(Hosting):
         # The system may still hold the data of an earlier run. The SQL client has its own table.
         is_used = self.servers.are_external or self.servers.outlive_run
         has_own_table = self.client is ClientKind.SQL and not self.application
-        return with_fresh_keys(make) if is_used and not has_own_table else make
+        seed = self.spec.seed if self._restores_disks else None
+        return with_fresh_keys(make, seed) if is_used and not has_own_table else make
 
     # -- runtime and nodes ----------------------------------------------------------------------
 

@@ -16,7 +16,7 @@ from harness.target.adapters.custom.actions import ABOUT_A_NODE, STANDARD, Actio
 from harness.target.adapters.custom.client_errors import ClientErrors
 from harness.target.adapters.custom.client_node import Node, node_of
 from harness.target.adapters.custom.client_thread import ClientThread
-from harness.target.adapters.custom.program_client import ProgramClient
+from harness.target.adapters.custom.shared_client import program_client_class
 from harness.target.adapters.custom.user_client import Instance, is_sql_client
 
 
@@ -64,7 +64,7 @@ class ClassActions(Actions):
 
 
 class ProgramActions(Actions):
-    """Sends each action to a new process of the program."""
+    """Sends each action to a new process of the program, unless clients share its processes."""
 
     def __init__(self, target: object, options: TargetOptions, command: str) -> None:
         self._command = command
@@ -79,7 +79,8 @@ class ProgramActions(Actions):
         return None
 
     async def call(self, cluster: Cluster, at: str, action: str, node: str | None) -> Any:
-        async with ProgramClient(self._command, cluster, at, self._options) as program:
+        kind = program_client_class(self._options)
+        async with kind(self._command, cluster, at, self._options) as program:
             done = await program.act(action, node)
         if done.outcome is not Outcome.OK:
             raise (Failed if done.outcome is Outcome.FAIL else RuntimeError)(done.error)

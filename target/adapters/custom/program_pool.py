@@ -15,7 +15,12 @@ from harness.core.tasks import shielded
 from harness.target.adapters.custom.client_errors import log
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import expand_client
-from harness.target.adapters.custom.program_process import POLL_S, ProgramProcess, spawn
+from harness.target.adapters.custom.program_process import (
+    POLL_S,
+    ProgramProcess,
+    spawn,
+    variables_of,
+)
 
 START_S = 120.0
 """The longest time until a process reads its first request."""
@@ -48,11 +53,7 @@ class ProgramPool:
 
     async def start(self, cluster: Cluster, node: str, argv: Sequence[str]) -> ProgramProcess:
         """Adds a spare process. Raises UsageError if there is no such program."""
-        variables = {
-            "HARNESS_NODE": node,
-            "HARNESS_ISOLATION": self._options.isolation,
-            "HARNESS_TXN_PAUSE_MS": f"{self._options.txn_pause_ms:g}",
-        }
+        variables = variables_of(node, self._options)
 
         async def add() -> ProgramProcess:
             child = await on_loop(client_loop(cluster), partial(spawn, argv, variables))

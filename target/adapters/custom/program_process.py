@@ -21,6 +21,7 @@ from harness.analysis.crash_log import quoted
 from harness.core.children import Child
 from harness.core.errors import UsageError
 from harness.core.operations import Call
+from harness.core.protocols import TargetOptions
 from harness.core.user_code import Mistake
 from harness.core.values import thaw
 
@@ -33,10 +34,47 @@ _EXIT_S = 0.2
 
 async def spawn(argv: Sequence[str], variables: Mapping[str, str]) -> Child:
     """Starts a program in the network of this thread. Raises UsageError if that is not possible."""
+    env = {**os.environ, **variables}
+    return start_program(argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, env=env)
+
+
+def start_program(argv: Sequence[str], **options: Any) -> Child:
+    """Like :func:`spawn`, with the options of ``Popen``."""
     try:
-        return Child(argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, env={**os.environ, **variables})
+        return Child(argv, **options)
     except OSError as error:
         raise UsageError(f"client {argv[0]} cannot be started: {error.strerror}") from error
+
+
+def variables_of(node: str, options: TargetOptions) -> dict[str, str]:
+    """The environment variables that a program gets."""
+    return {
+        "HARNESS_NODE": node,
+        "HARNESS_ISOLATION": options.isolation,
+        "HARNESS_TXN_PAUSE_MS": f"{options.txn_pause_ms:g}",
+    }
+
+
+def request_of(call: Call) -> dict[str, Any]:
+    """A call as a program gets it."""
+    return {"f": call.function.method or call.f, "key": thaw(call.key), "value": thaw(call.value)}
+
+
+def parse_answer(line: bytes, f: str) -> dict[str, Any]:
+    """Raises Mistake if a line is no answer."""
+    try:
+        answer = json.loads(line)
+    except (ValueError, RecursionError):
+        raise refusal(line, "is not JSON. Print logs to standard error") from None
+    if not isinstance(answer, dict) or not answer.keys() & {"ok", "fail", "unknown"}:
+        forms = '{"ok": VALUE}, {"fail": "why"} or {"unknown": "why"}'
+        raise refusal(line, f"is no valid answer to {f}. Print {forms}")
+    return answer
+
+
+def refusal(line: bytes, why: str) -> Mistake:
+    """The error for a line that breaks the protocol."""
+    return Mistake(f"The client printed “{quoted(line.decode(errors='replace'))}”, which {why}.")
 
 
 class ProgramProcess:
@@ -100,9 +138,8 @@ class ProgramProcess:
         self._f, self._is_optional = call.function.method or call.f, optional
         self.last_s = time.monotonic()
         self.idle.clear()
-        request = {"f": self._f, "key": thaw(call.key), "value": thaw(call.value)}
         with suppress(OSError):  # The end of the output shows an exit.
-            self._input.write(json.dumps(request).encode() + b"\n")
+            self._input.write(json.dumps(request_of(call)).encode() + b"\n")
             self._input.flush()
 
     def _read_answers(self) -> None:
@@ -113,19 +150,15 @@ class ProgramProcess:
             if not self.has_ended:
                 self._take(line)
         if len(self._line) > _LONGEST_LINE:
-            self._refuse(self._line, f"is longer than {_LONGEST_LINE:,} bytes")
+            self._refuse(refusal(self._line, f"is longer than {_LONGEST_LINE:,} bytes"))
 
     def _take(self, line: bytes) -> None:
         try:
-            answer = json.loads(line)
-        except (ValueError, RecursionError):
-            self._refuse(line, "is not JSON. Print logs to standard error")
-            return
-        if not isinstance(answer, dict) or not answer.keys() & {"ok", "fail", "unknown"}:
-            forms = '{"ok": VALUE}, {"fail": "why"} or {"unknown": "why"}'
-            self._refuse(line, f"is no valid answer to {self._f or 'a request'}. Print {forms}")
-        elif self.idle.is_set():
-            self._refuse(line, "answers no request. Print one line for each request")
+            answer = parse_answer(line, self._f or "a request")
+            if self.idle.is_set():
+                raise refusal(line, "answers no request. Print one line for each request")
+        except Mistake as error:
+            self._refuse(error)
         else:
             self._note_start()
             self.answer, self.last_s = answer, time.monotonic()
@@ -135,10 +168,9 @@ class ProgramProcess:
                 self.failures = 0 if "ok" in answer else self.failures + 1
             self.idle.set()
 
-    def _refuse(self, line: bytes, why: str) -> None:
+    def _refuse(self, mistake: Mistake) -> None:
         if not self._is_optional:
-            text = quoted(line.decode(errors="replace"))
-            self.mistake = Mistake(f"The client printed “{text}”, which {why}.")
+            self.mistake = mistake
         self.end()
 
     def _read_errors(self) -> None:

@@ -43,6 +43,7 @@ from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.program_client import LEADER, SETTINGS, ProgramClient
 from harness.target.adapters.custom.program_pool import ProgramPool
 from harness.target.adapters.custom.program_start import cannot_start
+from harness.target.adapters.custom.shared_client import SharedPrograms, program_client_class
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import (
     MISTAKES,
@@ -136,8 +137,11 @@ class CustomTarget:
         Raises:
             UsageError: there is no client, or it has no operation for the workload.
         """
-        self._options = options
         self._client = options.client or self.caller
+        self._shared = SharedPrograms(str(self._client), options)
+        if isinstance(self._client, str) and options.client_processes and not options.host:
+            options = replace(options, shared_program=self._shared.lend)
+        self._options = options
         self._server = options.server or self.command
         if not self._client:
             raise UsageError("no client given: pass --client (harness new client NAME writes one)")
@@ -164,7 +168,7 @@ class CustomTarget:
             self.statuses, self._asks_program = self._statuses, False
         self._no_value = NO_VALUE.get(options.workload, ())
         self._leader_calls: dict[str, asyncio.Task[Any]] = {}
-        self._leader_programs: dict[tuple[str, str], ProgramClient] = {}
+        self._leader_programs: dict[tuple[str, str], Client] = {}
         """(node, address) → a program that names the leader. It stays, as it may start slowly."""
         self._waiting: dict[str, list[UserClient | ProgramClient]] = {}
         """The clients that wait for the load, by node."""
@@ -240,6 +244,8 @@ class CustomTarget:
         if isinstance(self._client, str):
             for task in self._leader_calls.values():
                 task.cancel()
+            await asyncio.gather(*(program.close() for program in self._leader_programs.values()))
+            self._shared.kill()
             await self._pool.close()
 
     def _new_client(
@@ -247,7 +253,7 @@ class CustomTarget:
     ) -> UserClient | ProgramClient:
         options = self._options
         if isinstance(self._client, str):
-            return ProgramClient(self._client, cluster, node, options, self._pool)
+            return program_client_class(options)(self._client, cluster, node, options, self._pool)
         own, pauses = self._node(cluster, node), Pauses.of(options, process)
         return UserClient(self._client, own, self._tokens, options.model, pauses, self._errors)
 
@@ -488,8 +494,7 @@ class CustomTarget:
         if isinstance(self._client, str):
             key = node, cluster.addresses[node]
             if key not in self._leader_programs:
-                program = ProgramClient(self._client, cluster, node, self._options, self._pool)
-                self._leader_programs[key] = program
+                self._leader_programs[key] = self._new_client(cluster, node)
             done = await self._leader_programs[key].invoke(LEADER, LEADER_S)
             self._leader_error = done.error or self._leader_error
             return done.value

@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import inspect
 import os
+import re
 import signal
 import socket
 import threading
@@ -20,6 +21,8 @@ from harness.core.user_code import is_typo
 from harness.target.adapters.custom.user_client import MISTAKES, is_async, result_of
 from harness.target.adapters.embedded.sql import HostedConnection
 from harness.target.adapters.embedded.wire import PORT, Library, Raised, Wire, portable
+
+_OPEN_ALREADY = re.compile(r"already|\block\b", re.IGNORECASE)
 
 
 class EmbeddedNode(NamedTuple):
@@ -99,6 +102,8 @@ class Host:
         try:
             client = self._open(opened)
         except Exception as error:
+            if self._first is not None and _OPEN_ALREADY.search(str(error)):
+                error.args = (f"{error} (if the library opens only once, set shared = True)",)
             wire.send(Raised(error), None)
             return
         wire.send(None, None)

@@ -8,6 +8,7 @@ import os
 import secrets
 import socket
 import sys
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -21,7 +22,9 @@ from harness.core.errors import UsageError
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.application import client_class
 from harness.target.adapters.custom.client_node import Node
-from harness.target.adapters.custom.command_line import expand
+from harness.target.adapters.custom.command_line import ANY_PLACE, expand
+from harness.target.adapters.custom.program_process import variables_of
+from harness.target.adapters.custom.shared_program import SharedProgram
 from harness.target.adapters.embedded.sql import RemoteConnection, UrlDatabase
 from harness.target.adapters.embedded.wire import PORT, VARIABLE, Library, Raised, Wire
 
@@ -29,6 +32,8 @@ _HOST = (
     "import os, sys; sys.path[:] = os.environ['HARNESS_PATH'].split(':'); "
     "from harness.runs.embedded_host import main; main(*sys.argv[1:])"
 )
+_PAUSES_S = [0.002 * 1.2**attempt for attempt in range(10)]
+"""A host starts in milliseconds, and waiting for it here costs much less than a new client."""
 
 
 class Proxy:
@@ -39,10 +44,18 @@ class Proxy:
 
     def __init__(self, node: Node) -> None:
         port = next(self._ports)
+        address, pauses = (node.host, port) if node.loop else node.address(port), iter(_PAUSES_S)
         self._wire = Wire(socket.socket())
-        self._wire.socket.connect((node.host, port) if node.loop else node.address(port))
-        self._wire.socket.sendall(self._secret.encode())
-        self._answer()
+        try:
+            while error := self._wire.socket.connect_ex(address):
+                if not (pause_s := next(pauses, 0)):
+                    raise OSError(error, os.strerror(error))
+                time.sleep(pause_s)
+            self._wire.socket.sendall(self._secret.encode())
+            self._answer()
+        except Exception:
+            self._wire.close()
+            raise
 
     def _call(self, name: str, /, *args: object, **kwargs: object) -> Any:
         self._wire.send(name, args, kwargs)
@@ -67,11 +80,11 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
     """The options of a target whose class, program or URL is used inside its node.
 
     Raises:
-        UsageError: the host could not import the class.
+        UsageError: the host could not import the class, or the command is wrong.
     """
     if VARIABLE in os.environ:
         raise UsageError('The file starts a run when it is imported. Check __name__ == "__main__".')
-    app = None if is_sql else options.application
+    app = None if is_sql or isinstance(caller, str) else options.application
     library = Library(
         secret=secrets.token_hex(16),
         processes=options.client_processes or 1,
@@ -89,8 +102,13 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
         variables = {VARIABLE: json.dumps(opened), "HARNESS_PATH": path}
         variables["HARNESS_FORK_SERVER"] = os.environ.get("HARNESS_FORK", "1")
         argv = place.python, "-u", "-c", _HOST, place.node, f"{place.home}/data"
-        return ServerSpec(argv, variables)
+        return ServerSpec(argv, variables | variables_of(place.node, options))
 
+    if command:
+        expand(command, ANY_PLACE)  # Reports an unknown placeholder early.
+        if "{data}" not in command:
+            raise UsageError("--embedded needs FILE.py, or a command with {data} for its files.")
+        return replace(options, host=host, shared_program=_proxy_class(SharedProgram, library))
     proxy = _proxy_class(caller if isinstance(caller, type) else UrlDatabase, library)
     return replace(options, host=host, client=client_class(app, proxy) if app else proxy)
 

@@ -54,7 +54,7 @@ class Raised:
 
     def error(self) -> Exception:
         """An exception with the same class names, text, codes and place."""
-        kind = self.base
+        kind: Any = self.base
         for name in () if issubclass(kind, UsageError) else reversed(self.names):
             kind = type(name, (kind,), {"__str__": Exception.__str__})
         error: Exception = kind(self.text)

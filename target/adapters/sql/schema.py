@@ -47,8 +47,7 @@ class Schema:
         if "all" in options.sql_variety and derive(options.seed, "sql/wide").random() < 0.5:
             self.wanted -= {variety.WIDE_ROWS}.difference(options.sql_variety)
         table = table_for(options.workload, options.model)
-        # Only a database that outlives the run can have another run with the same seed.
-        owner = 0 if options.outlives_run else derive(options.seed, "sql/owner").getrandbits(62)
+        owner = derive(options.seed, "sql/owner").getrandbits(62) if options.restores_disks else 0
         self.own = OwnTable(table._replace(is_wide=variety.WIDE_ROWS in self.wanted), owner)
         self._width = WIDTH if variety.TABLES in self.wanted else 1
         self._others: list[Table] = []
