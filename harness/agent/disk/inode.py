@@ -69,6 +69,11 @@ class Inode:
         """Whether the file has its blocks up to a position. Holes count as allocated."""
         return end <= max(self.content.size, self.reserved)
 
+    def last_allocation(self) -> int:
+        """The moment of the last unsynced change of the size or of the set of blocks, or 0."""
+        steps = reversed(self.unsynced)
+        return next((step.moment for step in steps if step.moves or step.end > step.old_size), 0)
+
     def below(self, name: str) -> str:
         """The path of an entry of this folder."""
         return f"{self.path}/{name}".lstrip("/")

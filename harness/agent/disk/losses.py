@@ -3,6 +3,7 @@
 - The journal ends at some moment. Later changes of names and sizes are lost, and so are later
   allocations of blocks with their data. Earlier truncations and changes of names are kept.
 - Each page has one of the versions that it had since its last sync, whatever other pages have.
+  This includes the page in which a truncation or a hole begins.
 - The growth of a file by writes can lag behind the journal, and behind or ahead of the data.
 - A page that was overwritten in place can be torn between two sectors.
 
@@ -39,6 +40,7 @@ class Loss(NamedTuple):
         files: the files to which ``data`` and ``growth`` apply.
         pages: exceptions from ``data``, by file and page.
         tear: the bytes of ``pages`` that have their newest version nevertheless.
+        end: the size beyond which the growth of ``files`` is lost.
     """
 
     files: Collection[Inode] = ()
@@ -47,6 +49,7 @@ class Loss(NamedTuple):
     journal: int = ALL
     pages: Mapping[tuple[Inode, int], int] = {}
     tear: slice | None = None
+    end: int = ALL
 
     def undone(self, tree: Tree) -> list[Change]:
         """The lost changes of names, the oldest first."""
@@ -60,24 +63,30 @@ class Loss(NamedTuple):
         return {file: self._remains_of(file) for file in files}
 
     def _remains_of(self, file: Inode) -> Remains:
-        data, growth = (self.data, self.growth) if file in self.files else (ALL, ALL)
+        own = self if file in self.files else Loss()
         steps, journal, newest = file.unsynced, self.journal, file.content.blocks
         cleared = {
-            step.page: step.moment for step in steps if not step.size and step.moment <= journal
+            step.page: step.moment
+            for step in steps
+            if not step.size and step.moves and step.moment <= journal
         }
-        sized = max(cleared.get(RESIZE, 0), min(growth, journal))
-        size = next((step.old_size for step in steps if step.moment > sized), file.content.size)
+        resized = cleared.get(RESIZE, 0)
+        least, grown = (
+            next((step.old_size for step in steps if step.moment > moment), file.content.size)
+            for moment in (resized, max(resized, min(own.growth, journal)))
+        )
+        size = max(least, min(grown, own.end))
         _, blocks, lost = remains = Remains(size, {}, [])
         for step in steps:
             moment, page, old, _, _, end, moves = step
-            until = ALL if page == RESIZE else self.pages.get((file, page), data)
+            until = ALL if page == RESIZE else self.pages.get((file, page), own.data)
             is_late = moment > until or (moves and moment > journal)
             if page in blocks or (is_late and moment > cleared.get(page, 0)):
                 if self.tear and old and page in newest:
                     old = patched(old, self.tear.start, newest[page][self.tear])
                 blocks.setdefault(page, old)
                 lost.append(step)
-            elif moment > sized and end > size:
+            elif moment > resized and end > size:
                 lost.append(step)
         for page in {step.page for step in steps if step.page >= size // BLOCK}:
             block, end = blocks.get(page, newest.get(page)), size - page * BLOCK

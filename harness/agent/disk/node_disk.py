@@ -190,7 +190,9 @@ class NodeDisk(Device):
         for file, left in loss.inflict(tree).items():
             if file.names and (writes := [step for step in left.lost if step.size]):
                 self._lost[file.path] = sum(step.size for step in writes), writes[0].moment
-            if file.names and (others := [step for step in left.lost if not step.size]):
+            if file.names and (
+                others := [step for step in left.lost if step.moves and not step.size]
+            ):
                 has_grown = left.size < sizes[file] and all(step.page == RESIZE for step in others)
                 self._undone.append(
                     f"the {'extension' if has_grown else 'truncation'} of {file.path}"

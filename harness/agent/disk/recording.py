@@ -144,7 +144,8 @@ class Recording:
                 continue
             for pattern, files in groups.items():
                 if position % gaps[pattern][kind != UNSYNCED] == 0 or (synced and kind == UNSYNCED):
-                    yield kind, pattern, [*states.data_losses(kind, files, is_all=not pattern)]
+                    whole = None if pattern else self._tree
+                    yield kind, pattern, [*states.data_losses(kind, files, whole)]
 
     def return_to(self, log: str, state: State, spared: Collection[str]) -> None:
         """Gives the tree a state."""

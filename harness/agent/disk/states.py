@@ -54,40 +54,45 @@ def files_at_risk(tree: Tree) -> dict[str, list[Inode]]:
 def name_losses(tree: Tree) -> dict[str, list[Loss]]:
     """The losses of the kind ``NAMES``, by the pattern of the folder with the first lost change."""
     groups: dict[str, list[Loss]] = {}
+    allocated = {file: file.last_allocation() for file in tree.dirty if tree.journal}
     for change in (*_sample(tree.journal[:-_MANY], _FEW), *tree.journal[-_MANY:])[::-1]:
-        pattern = pattern_of(change.entries[-1].folder.path)
-        groups.setdefault(pattern, []).append(Loss(journal=change.moment - 1))
-    return {**groups, "": [Loss(journal=0)]}
+        # A file that loses its growth also loses later overwrites, or else it would be reordered.
+        end = change.moment - 1
+        loss = Loss({file for file in allocated if allocated[file] > end}, end, journal=end)
+        groups.setdefault(pattern_of(change.entries[-1].folder.path), []).append(loss)
+        oldest = [loss]
+    return {**groups, "": oldest if groups else []}
 
 
-def data_losses(kind: str, files: Sequence[Inode], *, is_all: bool = False) -> Iterator[Loss]:
-    """The losses of another kind in some files. With ``is_all``, folders lose changes too."""
+def data_losses(kind: str, files: Sequence[Inode], tree: Tree | None = None) -> Iterator[Loss]:
+    """The losses of another kind in some files. With ``tree``, its folders lose changes too."""
     hit = dict.fromkeys(files)
     steps = [step for file in files for step in file.unsynced]
     moments = sorted(step.moment - 1 for step in steps if step.size)
     if kind == KILL:
         yield Loss()
     elif kind == UNSYNCED:
-        if is_all:
+        if tree:
             yield Loss(hit, 0, 0, 0)
         yield Loss(hit, 0, 0)
-        if not is_all:
-            yield from (Loss([file], 0, 0) for file in _sample(files, _FEW) if len(files) > 1)
-            truncations = sorted({step.moment - 1 for step in steps if not step.size})
-            yield from (Loss(hit, 0, 0, moment) for moment in _sample(truncations, _FEW))
+        if not tree and len(files) > 1:
+            yield from (Loss([file], 0, 0) for file in _sample(files, _FEW))
+        ends = {step.moment for step in steps if not step.size}
+        ends.update(change.moment for change in _sample(tree.journal if tree else (), _MANY))
+        yield from (Loss(hit, 0, 0, moment - 1) for moment in _sample(sorted(ends), _FEW))
     elif kind == "tail":
-        for moment in _sample(moments[1:], _FEW if is_all else _MANY):
-            yield Loss(hit, moment, moment, moment if is_all else ALL)
+        for moment in _sample(moments[1:], _FEW if tree else _MANY):
+            yield Loss(hit, moment, moment, moment if tree else ALL)
     elif kind == "zeros":
         yield from (Loss(hit, moment) for moment in _sample(moments, _FEW))
     elif kind == "torn":
         yield from _tears(files)
     elif kind == "reordered" and moments:
-        yield Loss(hit, growth=0)
+        yield Loss(hit, growth=0, journal=0 if tree else ALL)
         pages = [*{(file, step.page): 0 for file in files for step in file.unsynced if step.size}]
-        for page in () if is_all else _sample(pages, _MANY):
+        for page in () if tree else _sample(pages, _MANY):
             yield Loss([page[0]], pages={page: 0})
-            yield Loss(hit, 0, pages={page: ALL})
+            yield Loss(hit, 0, pages={page: ALL}, end=(page[1] + 1) * BLOCK)
         if len(pages) == _FEW:  # Only the pairs are missing from all subsets.
             for pair in itertools.combinations(pages, 2):
                 yield Loss(hit, pages=dict.fromkeys(pair, 0))
@@ -95,7 +100,7 @@ def data_losses(kind: str, files: Sequence[Inode], *, is_all: bool = False) -> I
         for _ in range(_FEW):
             versions = {page: rng.choice((0, ALL, rng.choice(moments))) for page in pages}
             growth, journal = (rng.choice((ALL, rng.choice(moments))) for _ in range(2))
-            yield Loss(hit, ALL, growth, journal if is_all else ALL, versions)
+            yield Loss(hit, ALL, growth, journal if tree else ALL, versions)
 
 
 def _tears(files: Sequence[Inode]) -> Iterator[Loss]:
@@ -115,7 +120,7 @@ def losses_of(tree: Tree, kind: str, pattern: str) -> list[Loss]:
     """The variants of a power loss."""
     if kind == NAMES:
         return name_losses(tree).get(pattern, [])
-    return [*data_losses(kind, files_at_risk(tree).get(pattern, []), is_all=not pattern)]
+    return [*data_losses(kind, files_at_risk(tree).get(pattern, []), None if pattern else tree)]
 
 
 def draw(tree: Tree, rng: random.Random, file: Inode | None = None) -> Loss:

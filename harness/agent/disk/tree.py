@@ -2,7 +2,8 @@
 
 A sync saves only what ext4, XFS and btrfs all save:
 
-- The pages and the size of its file, or the entries of its folder.
+- The pages and the size of its file, or the entries of its folder. On btrfs, a file that was
+  moved into the folder can keep its old name too.
 - The names of its file. After fdatasync(2), ext4 can lose those that are newer than the file's
   creation and its last allocation.
 - The changes that these depend on, such as the creation of a parent folder.
@@ -16,8 +17,8 @@ import errno
 import itertools
 import stat
 import time
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from harness.agent.disk.content import ZEROS, patched
@@ -229,8 +230,7 @@ class Tree:
         """Makes durable what a sync saves that began at a moment."""
         named = until
         if data_only and stat.S_ISREG(inode.mode):
-            steps = (step for step in inode.unsynced if step.moves or step.end > step.old_size)
-            named = min(until, max((step.moment for step in steps), default=0))
+            named = min(until, inode.last_allocation())
         self._save_pages(inode, until)
         if saved := {
             change
@@ -239,31 +239,41 @@ class Tree:
             if inode is folder or inode is old or inode is new
             if change.moment <= named or (change.initial and change.moment <= until)
         }:
-            saved = self.with_causes(saved)
-            self.journal = [change for change in self.journal if change not in saved]
+            self.save_names(saved, inode)
 
-    def with_causes(self, changes: Iterable[Change]) -> set[Change]:
-        """Changes of the journal, and the earlier ones without which they are impossible."""
-        needed = set(changes)
+    def save_names(self, changes: Collection[Change], synced: Inode) -> None:
+        """Saves changes of the journal, and the earlier ones without which they are impossible."""
         names: set[tuple[Inode, str]] = set()
         inodes: set[Inode] = set()
-        folders: set[Inode] = set()
-        moves_folder = False
+        parents: set[Inode] = set()
+        emptied: set[Inode | None] = set()
+        has_moved_folder, left = False, []
         for change in reversed(self.journal):
-            if (
-                change in needed
-                or moves_folder  # btrfs then commits everything, as the others always do.
-                or change.inode in folders
+            source, to = change.entries[0], change.entries[-1]
+            moves = source.folder is not to.folder
+            moves_folder = moves and any(stat.S_ISDIR(inode.mode) for inode in change.inodes())
+            needs_source = source[:2] in names or source.folder in emptied
+            if not (
+                change in changes
+                or needs_source
+                or to[:2] in names
+                or change.inode in parents
                 or not inodes.isdisjoint(change.inodes())
-                or any(entry[:2] in names for entry in change.entries)
+                or (moves_folder and has_moved_folder)  # Otherwise a folder could contain itself.
             ):
-                needed.add(change)
-                inodes |= change.inodes()
-                for folder, name, old, _ in change.entries:
-                    names.add((folder, name))
-                    folders.add(folder)
-                    moves_folder |= old is not None and stat.S_ISDIR(old.mode)
-        return needed
+                left.append(change)
+                continue
+            is_whole = needs_source or moves_folder or source.new or synced in source
+            if moves and not is_whole and stat.S_ISDIR(synced.mode):
+                left.append(
+                    replace(change, verb="remove", detail="", entries=(source,), after=None)
+                )
+            names |= {source[:2], to[:2]}
+            inodes |= change.inodes()
+            parents |= {source.folder, to.folder}
+            emptied.add(to.old)
+            has_moved_folder |= moves_folder
+        self.journal = left[::-1]
 
     def _save_pages(self, file: Inode, until: int) -> None:
         if file.unsynced:

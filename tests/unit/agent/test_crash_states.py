@@ -1,0 +1,250 @@
+"""Compares the crash states of a recording with an oracle that keeps every earlier state."""
+
+from __future__ import annotations
+
+import gc
+import random
+import stat
+from contextlib import suppress
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from harness.agent.disk import archive, recording, states
+from harness.agent.disk.node_disk import NodeDisk
+from harness.agent.disk.tree import Change, Tree
+from harness.agent.tools import Refused
+from harness.core.crash_states import ASSUMPTIONS
+from tests.unit.agent.tree_files import content, create
+
+PAGE = 4096
+VERBS = ["write"] * 3 + ["create", "mkdir", "link", "rename", "remove", "resize", "sync", "kill"]
+PLACES = [0, 7, 1500, PAGE, PAGE + 3, 3 * PAGE]
+
+
+def recorded(**files):
+    disk = NodeDisk(random.Random(1))
+    inodes = [create(disk.tree, name, data) for name, data in files.items()]
+    disk.record()
+    return disk, disk.tree, *inodes
+
+
+def files_of(tree):
+    return tuple((path, inode.mode, content(inode)) for path, inode in tree.root.walk())
+
+
+def outcomes(disk, name, spared=()):
+    """Each content that a file can have after a crash now, with the first kind that leaves it."""
+    end, kinds = len(disk.recording.save_log("log", 0)[0]), {}
+    for state in disk.recording.crash_states("log", end, end):
+        disk.recording.return_to("log", state, spared)
+        file = disk.tree.files().get(name)
+        kinds.setdefault(file and content(file), state[1])
+    return kinds
+
+
+def random_log(rng):
+    """Returns a disk, and for each position what each inode has held since its last sync."""
+    disk, tree, file = recorded(a=b"o" * 5000)
+    history = [{file: [b"o" * 5000], tree.root: [{"a": file}]}]
+    for verb in rng.choices(VERBS, k=14):
+        versions = {inode: [*held] for inode, held in history[-1].items()}
+        inodes = [tree.root, *(inode for _, inode in tree.root.walk())]
+        folder = rng.choice([inode for inode in inodes if stat.S_ISDIR(inode.mode)])
+        inode, name, at = rng.choice(inodes), rng.choice("abc"), rng.choice(PLACES)
+        is_file, old = stat.S_ISREG(inode.mode), versions[inode][-1]
+        with suppress(OSError):
+            if verb in ("create", "mkdir"):
+                new = tree.new_inode(stat.S_IFDIR if verb == "mkdir" else stat.S_IFREG)
+                tree.link(folder, name, new)
+                versions[new] = [{} if verb == "mkdir" else b""]
+            elif verb == "write" and is_file:
+                tree.write(inode, at, data := rng.randbytes(1) * rng.choice(PLACES[1:]))
+                versions[inode].append(old[:at].ljust(at, b"\0") + data + old[at + len(data) :])
+            elif verb == "resize" and is_file:
+                tree.resize(inode, at)
+                versions[inode].append(old[:at].ljust(at, b"\0"))
+            elif verb == "link" and is_file:
+                tree.link(folder, name, inode)
+            elif verb == "rename" and not folder.path.startswith(inode.path):
+                tree.rename(*inode.names[0], folder, name)
+            elif verb == "remove" and inode.names:
+                tree.remove(*inode.names[0])
+            elif verb == "kill":
+                disk.recording.save_log("log", 0)
+                disk.recording.return_to("log", (len(history) - 1, "kill", "", 0), ())
+            else:
+                tree.sync(inode, tree.moment)
+                versions[inode] = [old]
+        for inode, held in versions.items():
+            if stat.S_ISDIR(inode.mode):
+                held.append({**inode.entries})
+        history[len(disk.recording.log) :] = [versions]
+    disk.recording.save_log("log", 0)
+    return disk, history
+
+
+@settings(max_examples=30)
+@given(st.integers(0, 1 << 32))
+def test_a_state_has_only_versions_since_the_last_sync(seed):
+    disk, history = random_log(rng := random.Random(seed))
+    log, tree = disk.recording, disk.tree
+    listed = [state for at in range(len(history)) for state in log.crash_states("log", at, at)]
+    listed = [state for state in listed if state[1] != "cut write"]
+    for state in rng.sample(listed, min(60, len(listed))):
+        log.return_to("log", state, ())
+        for _, inode in ("", tree.root), *tree.root.walk():
+            held = history[state[0]][inode][-1 if state[1] == "kill" else 0 :]
+            if stat.S_ISDIR(inode.mode):
+                assert len(inode.names) <= 1
+                for name in "abc":
+                    assert inode.entries.get(name) in [entries.get(name) for entries in held]
+                continue
+            data, unit = content(inode), 512 if state[1] == "torn" else PAGE
+            assert min(map(len, held)) <= len(data) <= max(map(len, held))
+            padded = [version.ljust(len(data), b"\0") for version in held]
+            for at in range(0, len(data), unit):
+                assert any(version.startswith(data[at : at + unit], at) for version in padded)
+        fates = {fate for _, fate in log.fates("log", state, ())}
+        assert (fates <= {"kept"}) == (state[1] == "kill")
+
+
+@settings(max_examples=20)
+@given(st.integers(0, 1 << 32))
+def test_a_list_has_each_loss_once_and_at_its_last_position(seed):
+    disk, history = random_log(random.Random(seed))
+
+    def left(state):
+        disk.recording.return_to("log", state, ())
+        folders = [inode for _, inode in disk.tree.root.walk() if inode.entries]
+        return files_of(disk.tree), *folders
+
+    last = {}
+    for state in disk.recording.crash_states("log", 0, len(history)):
+        if state[1] != "cut write":
+            files = left(state)
+            assert last.get(files, (0, "kill"))[1] == "kill"
+            last[files] = state
+    for position, operation in enumerate(disk.recording.save_log("other", 0)[0]):
+        if operation[1] == "sync":
+            assert last[left((position, "unsynced", "", 0))][0] >= position
+
+
+def test_the_agent_knows_the_kinds_in_their_order():
+    assert (states.KILL, states.CUT_WRITE, *states.POWER_KINDS) == tuple(ASSUMPTIONS)
+
+
+def test_each_subset_of_few_pages_can_be_lost():
+    disk, tree, file = recorded(db=b"o" * 4 * PAGE)
+    tree.write(file, 0, b"n" * 4 * PAGE)
+    kinds = outcomes(disk, "db")
+    whole = {data[::PAGE]: kind for data, kind in kinds.items() if kind != "torn"}
+    assert (len(whole), whole[b"nnoo"], whole[b"onon"]) == (16, "tail", "reordered")
+    assert kinds[(b"o" * 512).ljust(4 * PAGE, b"n")] == "torn"
+
+
+def test_an_overwrite_can_survive_an_earlier_growth_and_new_blocks_are_not_torn():
+    disk, tree, file = recorded(db=b"o" * PAGE)
+    tree.write(file, PAGE, b"n" * PAGE)
+    tree.write(file, 0, b"n")
+    kinds = outcomes(disk, "db")
+    assert kinds[b"n".ljust(PAGE, b"o")] == "reordered"
+    assert "torn" not in kinds.values()
+
+
+@pytest.mark.parametrize(
+    ("synced", "data_only", "spared", "left"),
+    [
+        ("log", False, (), {b"old", b"new"}),
+        ("log", False, ".", {b"new"}),
+        ("vote", False, (), {b"new"}),
+        ("vote", True, (), {b"old", b"new"}),
+    ],
+)
+def test_which_sync_saves_a_rename(synced, data_only, spared, left):
+    disk, tree, *_ = recorded(vote=b"old", tmp=b"new", log=b"")
+    tree.rename(tree.root, "tmp", tree.root, "vote")
+    tree.sync(tree.files()[synced], tree.moment, data_only=data_only)
+    assert outcomes(disk, "vote", spared).keys() == left
+
+
+def test_a_sync_saves_a_new_path_but_no_write_after_its_start():
+    disk, tree = recorded()
+    tree.link(tree.root, "wal", folder := tree.new_inode(stat.S_IFDIR))
+    tree.link(folder, "log", file := tree.new_inode(stat.S_IFREG))
+    tree.write(file, 0, b"1")
+    began = tree.moment
+    tree.write(file, 0, b"2")
+    tree.sync(file, began, data_only=True)
+    assert outcomes(disk, "wal/log").keys() == {b"1", b"2"}
+
+
+def test_an_unsynced_truncation_does_not_overtake_a_rename():
+    disk, tree, log, _ = recorded(log=b"entries", tmp=b"snapshot")
+    tree.rename(tree.root, "tmp", tree.root, "snapshot")
+    tree.resize(log, 0)
+    disk.recording.save_log("log", 0)
+    for state in disk.recording.crash_states("log", 2, 2):
+        disk.recording.return_to("log", state, ())
+        assert content(log) == b"entries" or "snapshot" in tree.files()
+
+
+def test_a_cut_write_is_still_unsynced():
+    disk, tree, file = recorded(log=b"o")
+    tree.write(file, 1, b"n" * PAGE)
+    disk.recording.save_log("log", 0)
+    _, cut = disk.recording.crash_states("log", 0, 0)
+    assert disk.recording.fates("log", cut, ()) == [(0, "partly kept")]
+    disk.recording.return_to("log", cut, ())
+    kinds = outcomes(disk, "log")
+    assert (kinds[b"o".ljust(PAGE, b"n")], kinds[b"o"]) == ("kill", "unsynced")
+
+
+def test_one_operation_fails():
+    disk, _, file = recorded(log1=b"old")
+    disk.fail("write log*", 1, "full")
+    disk.write(file, 0, b"1", mapped=True)
+    disk.write(file, 0, b"2")
+    with pytest.raises(OSError, match="Errno 28"):
+        disk.write(file, 1, b"3")
+    disk.write(file, 3, b"4")
+    assert content(file) == b"2ld4"
+    disk.fail("sync log*", 0, "io-error")
+    assert (disk.begin_sync(file), disk.begin_sync(file)) == (5, 0)
+    failed = [operation[-1] for operation in disk.recording.save_log("log", 0)[0]]
+    assert failed == [False, False, True, False, True]
+    assert outcomes(disk, "log1").keys() == {b"old\0"}
+
+
+def test_trials_leave_nothing_behind_and_a_log_has_a_limit(monkeypatch):
+    disk, tree = recorded()
+    disk.recording.save_log("log", 0)
+    for _ in range(50):
+        disk.recording.return_to("log", (0, "kill", "", 0), ())
+        file = create(tree, "trial", b"x")
+        disk.recording.save_log("trial", 0)
+    gc.collect()
+    assert sum(type(kept) is Change and kept.path == "trial" for kept in gc.get_objects()) == 2
+    monkeypatch.setattr(recording, "MAX_PAGES", 9)
+    tree.write(file, 0, bytes(9 * PAGE))
+    with pytest.raises(Refused, match="recording exceeds 9 "):
+        disk.recording.save_log("log", 0)
+
+
+def test_an_archive_keeps_links_attributes_and_mounted_folders():
+    _, tree, file = recorded(a=bytes(PAGE) + b"x")
+    file.owner, file.xattrs = (7, 8), {"user.a": b"\0\xff"}
+    tree.link(tree.root, "folder", folder := tree.new_inode(stat.S_IFDIR | 0o700))
+    tree.link(folder, "hard", file)
+    tree.link(folder, "soft", tree.new_inode(stat.S_IFLNK, target="../a"))
+    before, packed = files_of(tree), archive.pack(tree)
+    create(tree, "later")
+    archive.unpack(tree, packed)
+    assert (files_of(tree), tree.root.entries["folder"]) == (before, folder)
+    hard, soft = folder.entries.values()
+    assert (hard.owner, hard.xattrs, len(hard.names)) == (file.owner, file.xattrs, 2)
+    assert soft.target == "../a"
+    for damaged in b"", b"text", packed[:-1], packed[:50] + bytes(9) + packed[59:]:
+        with pytest.raises(Refused, match=r"^the archive of the data is damaged .*$"):
+            archive.unpack(Tree(), damaged)
