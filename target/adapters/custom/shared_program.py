@@ -66,7 +66,7 @@ class SharedProgram:
                 if line.strip() and line.endswith(b"\n"):  # A crash may cut the last line.
                     self._take(line.strip())
             code = self.child.wait()
-        if self._on_exit:
+        if self._on_exit and not self.error:  # The next client reports a mistake.
             self._on_exit(code)
         with self._changed:
             self.error = self.error or OSError(f"the client ended with exit code {code}")
