@@ -548,6 +548,11 @@ class Agent:
         """
         return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
 
+    def _do_aim(self, node: str, activity: str, points: list[str] | None) -> Answer:
+        """Like ``stall``, for chosen points. Also returns how often each point was ``reached``."""
+        at, reached = self._ask_disk(node, "aim", activity=activity, points=points)
+        return {"at": at, "reached": reached}
+
     def _do_hold_syncs(self, node: str, on: bool) -> None:
         """Holds or releases all syncs."""
         self._ask_disk(node, "hold", on=on)

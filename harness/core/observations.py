@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 
 from harness.core.operations import OR_PEER, Invoke, Operation, is_answer
+from harness.core.points import Points
 
 
 @dataclass(slots=True)
@@ -63,6 +64,7 @@ class Observations:
     open: Mapping[int, Invoke] = field(default_factory=dict)
     write: Callable[[str], None] = lambda _: None
     leave_keys: Callable[[], None] = lambda: None
+    points: Points = field(default_factory=Points)
 
     def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
         """The writes that began after ``since_ns`` and that the nodes answered, the last first."""

@@ -258,7 +258,7 @@ async def conduct(
             run = run.when_ready()
             plan = run.plan
         await held.enter_async_context(run.connected(cluster))
-        injector = Injector(cluster, target, run.nemeses, journal, style.paced)
+        injector = Injector(cluster, target, run.nemeses, journal, style.paced, visits=run.visits)
         journal.begin_load(run.workload.model, run.checkers, settings)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")

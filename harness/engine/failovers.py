@@ -17,6 +17,7 @@ from harness.core.faults import FaultRecord, FaultStep
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
 from harness.core.plan import Plan, RunSpec
+from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.engine.journal import Journal
 
@@ -56,9 +57,12 @@ def periods(schedule: Iterable[FaultStep]) -> list[list[FaultStep]]:
 
 def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
     """The plan with the faults that a run injected, at their real times. It no longer adapts."""
+    records, schedule = {fault.id: fault for fault in faults}, []
+    plan = replace(
+        plan, schedule=tuple(_aimed(step, records.get(step.id)) for step in plan.schedule)
+    )
     if not plan.adapts:
         return plan
-    records, schedule = {it.id: it for it in faults}, []
     for step in plan.schedule:
         if fault := records.get(step.id):
             held_ns = fault.resolved.get(HELD)
@@ -72,6 +76,13 @@ def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
         time_limit_s=max(plan.spec.time_limit_s, round(end_ns / SECOND, 1)),
     )
     return replace(plan, spec=spec, schedule=tuple(schedule), adapts=False)
+
+
+def _aimed(step: FaultStep, fault: FaultRecord | None) -> FaultStep:
+    """Lets a planned fault aim at the points that it has visited."""
+    if fault and (steps := fault.took_effect.figures.get(STEPS)):
+        return replace(step, fault=replace(step.fault, params={**step.fault.params, STEPS: steps}))
+    return step
 
 
 def has_failover(fault: FaultRecord, operations: Iterable[Operation], nodes: Sequence[str]) -> bool:

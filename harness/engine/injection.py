@@ -74,6 +74,7 @@ class Injector:
     nemeses: Mapping[str, Nemesis]
     journal: Journal
     paced: bool = False
+    visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     records: dict[str, FaultRecord] = field(default_factory=dict)
     done: bool = False
     started: dict[str, int] = field(default_factory=dict)
@@ -133,6 +134,7 @@ class Injector:
             write=extra.write,
             leave_keys=extra.leave_keys,
         )
+        self._seen.points.visits.update(self.visits)
         if spec is not None:
             self._time.recovery_ns = spec.recovery_timeout_s * SECOND
             if not adapts:

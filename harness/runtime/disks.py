@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.agent.disk.disks import PART, RECORDING_S
 from harness.core.cluster import DiskCounts, DiskTrouble
+from harness.core.cluster.disks import Aim
 from harness.core.crash_states import CrashState, FileOperation, SavedLog
 from harness.core.errors import EnvironmentFailure
 from harness.core.power import LostFiles
@@ -55,6 +56,10 @@ class Disks:
         answer = await self._agent.request("stall", node=node, chance=chance, spared=sorted(spared))
         at: str | None = answer["at"]
         return at
+
+    async def aim(self, node: str, aim: Aim) -> tuple[str | None, Mapping[str, int]]:
+        answer = await self._agent.request("aim", node=node, **aim._asdict())
+        return answer["at"], answer["reached"]
 
     async def hold_syncs(self, node: str, *, on: bool) -> None:
         await self._agent.request("hold_syncs", node=node, on=on)

@@ -1,209 +1,321 @@
-"""Crashes between two file operations of a server.
+"""Crashes at the named points between a server's file operations.
 
 A crash at a random time nearly always hits a server that is idle or appends to its log. The rare
-sequences, such as replacing a snapshot or recovering from the last crash, last only a moment.
+sequences, such as replacing a snapshot or recovering from the last crash, last only a moment. So
+the fault chooses a point, and causes its *activity*: the load, an action, a shutdown or a recovery.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
-from typing import Literal
+from typing import NamedTuple, cast
 
-from harness.core.cluster import PowerControl, SeesConnections, StallsDisks
-from harness.core.faults import Effect, Proof
-from harness.core.protocols import FaultContext, HasCompaction, Resolved, Variant
-from harness.core.reference_counts import NO_NEW_CALLS
-from harness.core.rng import derive
+from harness.core.cluster import SeesConnections
+from harness.core.cluster.disks import Aim, AimsAtPoints
+from harness.core.faults import TOO_LATE, Proof
+from harness.core.operators import ACTION_S, COMPACT, operator_of
+from harness.core.points import DURING, POINTS, STEPS
+from harness.core.protocols import FaultContext, HasCompaction, Variant
+from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES
 from harness.core.tasks import shielded
+from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
-from harness.nemesis.faults import REFUSED, Ms, having, required, state_of, stop, until
-from harness.nemesis.planner import Draft, Family, log_uniform
-from harness.nemesis.rounds.base import RoundsFault, compact
-from harness.nemesis.rounds.pace import (
-    writes_again,
-)
+from harness.nemesis.faults import REFUSED, state_of, stop, until
+from harness.nemesis.planner import Draft, Family
+from harness.nemesis.rounds.pace import LONGEST_S, patience_s
+from harness.nemesis.rounds.random_crash import RandomCrashFault, stalls_of
 from harness.nemesis.selectors import DOWN
 
-CHANCE = 0.35
-"""The probability of a crash at a point that is due.
+LOAD, RECOVERY, SHUTDOWN = "", "the recovery", "the shutdown"
+END = "the end of "
+"""With an action or the shutdown, the name of the point just after it."""
+KILL, POWER = "SIGKILL", "power loss"
+POLL_S = 0.03
+STOP_S = 5.0
 
-It is less than 1, so that servers also reach the later points of a sequence.
-"""
-AGAIN = 0.3
-"""The probability that a server crashes again at any point, even one that is not due.
 
-Mistakes of a recovery often show only after the next crash.
-"""
-UNUSED = 0.25
-"""The probability that a real server is stopped just after its recovery, or first takes a snapshot.
+class Step(NamedTuple):
+    """An activity of a server, with a crash at ``point`` unless that is empty.
 
-Servers put off parts of a recovery until the first call, and may forget them when they save.
-"""
-SNAPSHOTS, REAL_SNAPSHOTS = 0.7, (0, 0.2, 0.7)
-"""The probability that a snapshot follows a burst of calls. On real nodes, each fault draws one."""
-POLL_S = 0.005
-REAL_POLL_S = 0.03
-START_S = 2.0
-"""How long a real server is spared while it starts. Otherwise it would never serve again."""
-PATIENCE_S = 2.5
-"""How long a fault without a crash waits for a rare point of a real server. Then it takes any."""
-LONGEST_DOWN_MS = 400
+    Attributes:
+        at_once: whether it follows a recovery before any call. Servers put off parts of a recovery
+            until the first call, and may forget them when they save.
+    """
+
+    node: str
+    activity: str
+    point: str = ""
+    at_once: bool = False
+    how: str = ""
 
 
 @dataclass(kw_only=True)
-class CrashFault(RoundsFault):
-    """Crashes servers at the points between their file operations, and restarts them soon.
-
-    Each point is due once per ``round_ms``, however often the servers pass it. So rare and frequent
-    points get the same number of crashes, if the rare ones occur at all. To make them occur, the
-    fault asks for calls and snapshots.
+class CrashFault(RandomCrashFault):
+    """Visits the points of real servers. Disks that cannot aim get the crashes of the base class.
 
     Attributes:
-        how: ``kill``, ``power``, or ``mixed`` and ``every`` for both.
+        steps: those of an earlier run, which this fault repeats.
     """
 
-    how: Literal["kill", "power", "mixed", "every"]
-    round_ms: Ms
+    steps: tuple[Step, ...] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.points: Counter[str] = Counter()
-        """The number of crashes at each point."""
-        self.rounds = 1
-        self.chance = CHANCE
-        self.unused: set[str] = set()
-        """The servers that recover without calls now."""
-        self.lost_bytes = 0
+        self.done: list[Step] = []
+        self.aims: dict[str, str] = {}
+        self.hurries = False
+        """Whether the fault's time is over, so that any point will do."""
 
-    async def begin(self, context: FaultContext) -> Resolved:
-        """Starts a task for each server, and one that keeps the disks busy."""
-        await _stalls(context).stall(self.order[0], 0)
-        for place, node in enumerate(self.order):
-            rng = derive(self.seed, f"node/{place}")
-            self.tasks.append(asyncio.create_task(self._crash_repeatedly(context, node, rng)))
-        self.tasks.append(asyncio.create_task(self._provoke(context)))
-        what = {"kill": "SIGKILL", "power": "power lost"}.get(self.how, "SIGKILL or power lost")
-        data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
-        effects = having(self.nodes, Effect.INTERRUPTED)
-        return Resolved(f"{what} between two file operations", data, effects=effects)
-
-    async def _provoke(self, context: FaultContext) -> None:
-        rng = derive(self.seed, "provoke")
-        # A snapshot replaces the log, and so hides what the last recovery did wrong in it.
-        snapshots = rng.choice(REAL_SNAPSHOTS) if context.seen.sets_pace else SNAPSHOTS
-        while True:
-            for _ in range(3):
-                node = rng.choice(self.order)
-                context.burst(node, rng.randint(1, 8))
-                await asyncio.sleep(self.round_ms / 3000)
-                if isinstance(context.target, HasCompaction) and rng.random() < snapshots:
-                    await compact(context, node)
-            self.rounds += 1
-
-    async def _crash_repeatedly(self, context: FaultContext, node: str, rng: Random) -> None:
-        again = False
-        while True:
-            # A disk fault or a restart needs its server as it is.
-            if node in context.held(DOWN):
-                point = await _stalls(context).stall(node, 0)
-            else:
-                spared = [it for it, crashes in self.points.items() if crashes >= self.rounds]
-                point = await _stalls(context).stall(node, self.chance, () if again else spared)
-            if point is None:
-                await asyncio.sleep(REAL_POLL_S if context.seen.sets_pace else POLL_S)
-                continue
-            power = self.how == "power" or (self.how != "kill" and rng.random() < 0.5)
-            await shielded(self._crash(context, node, point, power=power))
-            await asyncio.sleep(log_uniform(rng, 1, LONGEST_DOWN_MS) / 1000)
-            if context.seen.sets_pace and not self.over and rng.random() < UNUSED:
-                await self._recover_unused(context, node, rng)
-            await self.start(context, (node,))
-            again = rng.random() < AGAIN
-            if context.seen.sets_pace and not again:
-                await _stalls(context).stall(node, 0)
-                await until(writes_again(context, (node,)), START_S)
-
-    async def _recover_unused(self, context: FaultContext, node: str, rng: Random) -> None:
-        """Starts a server, and stops it in an orderly way before any client has called it."""
-        network = context.cluster.network
-        if not isinstance(network, SeesConnections):
+    async def provoke(self, context: FaultContext) -> None:
+        if not _can_aim(context):
+            await super().provoke(context)
             return
-        self.unused.add(node)
-        context.take(NO_NEW_CALLS, (node,))
-        try:
-            await self.start(context, (node,))
-            with suppress(*REFUSED):
-                if not await until(partial(network.listening, node), START_S):
-                    return
-            if rng.random() < UNUSED:
-                await compact(context, node)
-            if await state_of(context, node) == "running" and node not in context.held(DOWN):
-                self.take_down(context, node)
-                self.counts["stops"] += 1
-                await shielded(context.cluster.processes.stop(node, START_S))
-        finally:
-            self.unused.remove(node)
-            context.release(NO_NEW_CALLS, (node,))
+        while not self.over:
+            for node in self.order:  # All clients may wait at a server that has crashed.
+                if node not in context.held(NO_WRITES) | context.held(NO_NEW_CALLS):
+                    context.burst(node, 2)
+            await asyncio.sleep(self.round_ms / 3000)
 
-    async def _crash(self, context: FaultContext, node: str, point: str, *, power: bool) -> None:
-        processes = context.cluster.processes
-        self.points[point] += 1
-        self.take_down(context, node)
-        if power and isinstance(processes, PowerControl):
-            lost = await processes.power_off(node)
-            self.lost_bytes += lost
+    async def crash_repeatedly(self, context: FaultContext, node: str, rng: Random) -> None:
+        if _can_aim(context):
+            await _Visitor(self, context, node, rng).run()
         else:
-            await processes.kill(node)
-        await _stalls(context).stall(node, 0)
+            await super().crash_repeatedly(context, node, rng)
 
     async def prove(self, context: FaultContext) -> Proof:
-        """Checks that a server has crashed between two file operations."""
+        """Waits for a first crash between two file operations, and for the steps to repeat."""
+        if not _can_aim(context):
+            return await super().prove(context)
 
-        async def crashed() -> bool:
-            return bool(self.points) or context.is_late()
+        async def has_crashed() -> bool:
+            return any(not point.startswith(END) for point in +self.points) or context.is_late()
 
-        async def recovered() -> bool:
-            return not self.unused or context.is_late()
+        async def has_repeated() -> bool:
+            return len(self.done) >= len(self.steps) or context.is_late()
 
-        patience_s = min(PATIENCE_S, context.left_s() - PATIENCE_S)
-        if context.seen.sets_pace and not await until(crashed, patience_s):
-            self.chance = 1
-        await until(crashed, EFFECT_LIMIT_S)
-        self.over, self.chance = True, CHANCE
-        if self.unused:
-            await until(recovered, 2 * START_S)
-        figures = {
-            "points": freeze(dict(sorted(self.points.items()))),
-            "lost_bytes": self.lost_bytes,
-        }
-        if not self.points:
-            return Proof(False, "no server changed a file", figures)
-        points = ", ".join(f"{count} {point}" for point, count in sorted(self.points.items()))
-        if stops := self.counts["stops"]:
-            figures["stops"] = stops
-            points += f"; SIGTERM just after the recovery: {stops}"
-        return Proof(True, f"crashes: {points}", figures)
-
-    async def end(self, context: FaultContext) -> Proof:
-        """Lets the disks work normally, and restarts the servers."""
-        await stop(self.tasks)
-        for node in self.order:
-            # A server that has just stalled cannot continue.
-            if point := await _stalls(context).stall(node, 0):
-                await self._crash(context, node, point, power=self.how == "power")
-        return await self.restart(context, "no server stalls any more", self.killed)
+        await until(has_repeated, EFFECT_LIMIT_S)
+        self.hurries = True
+        await until(has_crashed, LONGEST_S)
+        await self.finish()
+        figures = {POINTS: freeze(dict(self.points)), "lost_bytes": self.lost_bytes}
+        figures[STEPS] = tuple(map(tuple, self.done))
+        crashes = [_words(step) for step in self.done if step.point]
+        if crashes and any(not point.startswith(END) for point in self.points):
+            return Proof(True, "; ".join(crashes), figures)
+        failed = Proof(False, "no server both served and changed a file")
+        return (TOO_LATE if context.is_late() else failed).plus("", **figures)
 
 
-def _stalls(context: FaultContext) -> StallsDisks:
-    why = "the disks of these nodes cannot stall a server"
-    return required(disks_of(context), StallsDisks, why)
+class _Visitor:
+    """Takes the steps of one server."""
+
+    def __init__(self, fault: CrashFault, context: FaultContext, node: str, rng: Random) -> None:
+        self.fault, self.context, self.node, self.rng = fault, context, node, rng
+        self.known, self.round_s = context.seen.points, fault.round_ms / 1000
+        self.holder = replace(context, id=f"{context.id}.{node}")
+        """Holds back clients, independently of the other servers' steps."""
+        self.actions: dict[str, Callable[[str, float], Awaitable[object]]] = {}
+        if isinstance(context.target, HasCompaction):
+            self.actions[f"{COMPACT}()"] = partial(context.target.compact, context.cluster)
+        if operator := operator_of(context.target):
+            for name in operator.named:
+                self.actions[f"{name}()"] = partial(operator.act, context.cluster, name)
+        self.repeats = self.has_port = False
+
+    async def run(self) -> None:
+        for step in self._steps():
+            self.fault.aims[self.node] = step.point
+            try:
+                await self._take(step)
+            finally:
+                for claim in (NO_WRITES, NO_NEW_CALLS):
+                    self.holder.release(claim)
+            if self.fault.over:
+                break
+        await stalls_of(self.context).stall(self.node, 0)
+
+    def _steps(self) -> Iterator[Step]:
+        self.repeats = bool(self.fault.steps)
+        yield from (step for step in self.fault.steps if step.node == self.node)
+        while self.repeats:
+            yield Step(self.node, LOAD)
+        while True:
+            # Each action first runs to its end, which shows its points.
+            if new := [name for name in self.actions if END + name not in self.known.occurrences]:
+                self.known.occurrences[END + new[0]] = 0
+                yield Step(self.node, new[0])
+                continue
+            point = self._next_point()
+            activity = _activity_of(point)
+            at_once = activity not in (LOAD, RECOVERY) and self.has_port and self.rng.random() < 0.5
+            if at_once or activity == RECOVERY:  # A crash under load leaves most to recover.
+                yield Step(self.node, LOAD, self._next_point(LOAD))
+            yield Step(self.node, activity, point, at_once)
+
+    def _next_point(self, activity: str | None = None) -> str:
+        """The point whose turn it is. The aims of the other servers count as visits."""
+        known = [*self.known.occurrences, END + SHUTDOWN] if self.known.occurrences.total() else []
+        points = [point for point in known if activity in (None, _activity_of(point))]
+        self.rng.shuffle(points)
+        aims = [point for node, point in self.fault.aims.items() if node != self.node]
+        return min(points, key=lambda point: self.known.turn(point, aims.count(point)), default="")
+
+    def _aim(self, step: Step, *, early: bool = False) -> Aim:
+        """The step's point, and those of a higher rank, which earlier steps have missed.
+
+        In the ``early`` load before the step's activity, only the latter count.
+        """
+        known, activity = self.known, LOAD if early else step.activity
+        if self.fault.hurries and activity == LOAD:
+            return Aim(LOAD, None)
+        if self.repeats or not step.point or (step.point.startswith(END) and not early):
+            return Aim(activity, () if early else (step.point,))
+        turn = known.turn(step.point)
+        due = [name for name in {**known.visits, **known.occurrences} if known.rank(name) < turn]
+        return Aim(activity, due if early else [*due, step.point])
+
+    async def _take(self, step: Step) -> None:
+        is_down = self.node in self.fault.down
+        step = step._replace(at_once=step.at_once and is_down)
+        if step.activity == RECOVERY:
+            point = await self._recover(step, self._aim(step))
+        elif not (point := await self._recover(step, Aim(RECOVERY))) and not step.at_once:
+            point = await self._watch(self._aim(step, early=True), self.round_s / 2)
+        if not (point or step.activity == RECOVERY or self.fault.over):
+            point = await (self._act(step) if step.activity else self._load(step))
+        if point:
+            await self._crash(step._replace(activity=_activity_of(point), point=point))
+        elif not self.fault.over and (step.point or step.activity or not self.repeats):
+            self.fault.done.append(step._replace(point=""))
+            self.known.misses[step.point] += 1
+
+    async def _crash(self, step: Step) -> None:
+        # The power loss comes first, because it can also leave all that a kill leaves.
+        in_turn = KILL if self.known.visits[step.point] % 2 else POWER
+        how = step.how or {"kill": KILL, "power": POWER}.get(self.fault.how, in_turn)
+        self.known.visits[step.point] += 1
+        self.fault.done.append(step._replace(how=how))
+        await shielded(self.fault.crash(self.context, self.node, step.point, power=how == POWER))
+        await asyncio.sleep(2 * POLL_S)  # An interrupted shutdown must not find the next server.
+
+    async def _load(self, step: Step) -> str | None:
+        is_repeated = self.repeats and step.point
+        return await self._watch(self._aim(step), self.round_s * (4 if is_repeated else 0.5))
+
+    async def _recover(self, step: Step, aim: Aim) -> str | None:
+        """Starts the server if it is down, and waits until it serves, however long that takes."""
+        seen, node = self.context.seen, self.node
+        since_ns = seen.now()
+
+        async def serves() -> bool:
+            if not any(seen.acknowledged(self.fault.order, since_ns)):
+                return False
+            self.has_port = await self._listens()
+            # In some systems, followers refuse all calls.
+            lately_ns = seen.now() - round(patience_s(self.context) * SECOND)
+            return seen.has_answered(node, since_ns) or (
+                self.has_port and not seen.has_answered(node, lately_ns)
+            )
+
+        if node not in self.fault.down:
+            aim = Aim(LOAD if seen.has_answered(node, since_ns - SECOND) else RECOVERY)
+        if step.at_once:
+            self.holder.take(NO_NEW_CALLS, (node,))
+        await self._watch(aim, 0)
+        await self.fault.start(self.context, (node,))
+        return await self._watch(aim, float("inf"), self._listens if step.at_once else serves)
+
+    async def _listens(self) -> bool:
+        network = self.context.cluster.network
+        with suppress(*REFUSED):
+            return isinstance(network, SeesConnections) and bool(await network.listening(self.node))
+        return False
+
+    async def _act(self, step: Step) -> str | None:
+        """Calls an action or shuts the server down. Returns the point for a crash, if any."""
+        context, node, aim, end = self.context, self.node, self._aim(step), END + step.activity
+        # Later writes would often sync what the activity has left unsynced.
+        self.holder.take(NO_WRITES, self.fault.order)
+        await until(self._is_writing, self.round_s / 2, POLL_S, none=True)
+        if (point := await self._watch(aim, 0)) or not await self._is_free():
+            return point
+
+        async def act() -> None:
+            if step.activity == SHUTDOWN:
+                self.fault.take_down(context, node)
+                await context.cluster.processes.stop(node, STOP_S)
+            elif step.activity in self.actions:
+                await self.actions[step.activity](node, ACTION_S)
+
+        async def has_returned() -> bool:
+            return task.done()
+
+        task = asyncio.create_task(act())
+        try:
+            point = await self._watch(aim, ACTION_S, has_returned, finishes=True)
+        finally:
+            await stop([task])
+        if point or task.cancelled() or task.exception():
+            return point
+        self._note({end: 1})
+        if step.activity == SHUTDOWN or (step.point == end and await self._is_free()):
+            return end
+        return await self._watch(aim, self.round_s / 2)  # The work may continue in the background.
+
+    async def _is_writing(self) -> bool:
+        return any(invoked.call.function.changes for invoked in self.context.seen.open.values())
+
+    async def _is_free(self) -> bool:
+        state = await state_of(self.context, self.node)
+        return state == "running" and self.node not in self.context.held(DOWN)
+
+    async def _watch(
+        self,
+        aim: Aim,
+        limit_s: float,
+        is_done: Callable[[], Awaitable[bool]] | None = None,
+        *,
+        finishes: bool = False,
+    ) -> str | None:
+        """Follows the server's file operations. Returns the point at which it stalls, if any."""
+        disks, point = cast(AimsAtPoints, disks_of(self.context)), None
+
+        async def is_over() -> bool:
+            nonlocal point
+            is_last = (self.fault.over and not finishes) or bool(is_done and await is_done())
+            if self.node in self.context.held(DOWN):  # Another fault needs the server as it is.
+                await stalls_of(self.context).stall(self.node, 0)
+            else:
+                point, reached = await disks.aim(self.node, aim)
+                self._note(reached)
+            return bool(point) or is_last
+
+        await until(is_over, limit_s, POLL_S)
+        return point
+
+    def _note(self, reached: Mapping[str, int]) -> None:
+        self.known.add(reached)
+        self.fault.points.update(dict.fromkeys(reached, 0))
+
+
+def _can_aim(context: FaultContext) -> bool:
+    return isinstance(disks_of(context), AimsAtPoints)
+
+
+def _activity_of(point: str) -> str:
+    return point.removeprefix(END) if point.startswith(END) else point.partition(DURING)[2]
+
+
+def _words(step: Step) -> str:
+    how = f"SIGTERM, then {step.how}" if step.activity == SHUTDOWN else step.how
+    when = " before any call" if step.at_once else ""
+    return f"{step.node}: {how} at “{step.point}”{when}"
 
 
 class Crash(Family):

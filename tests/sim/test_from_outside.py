@@ -9,7 +9,6 @@ from harness import reports
 from harness.core.faults import Proof
 from harness.core.units import SECOND
 from harness.engine.failovers import periods
-from harness.nemesis.rounds import crash
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.prepare import prepare
@@ -124,20 +123,6 @@ def test_the_load_ends_when_a_server_keeps_exiting(tmp_path):
 def test_a_restart_shows_a_lost_sync(tmp_path, bug, exit_code):
     record = run(tmp_path, bug=bug, nemesis="disk:lost-sync", time_limit=5, recovery_timeout=3)
     assert record.ending.exit_code == exit_code
-
-
-def test_a_server_is_stopped_after_its_recovery_before_any_call(tmp_path, monkeypatch):
-    async def listening(*_):
-        return [1]
-
-    monkeypatch.setattr(crash, "UNUSED", 1)
-    monkeypatch.setattr(crash, "SeesConnections", object)
-    monkeypatch.setattr(
-        "harness.runtime.sim.network.SimNetwork.listening", listening, raising=False
-    )
-    record = run(tmp_path, nemesis="crash:kill", time_limit=5)
-    assert record.ending.exit_code == 0
-    assert any(it.bit.figures["stops"] for it in record.faults)
 
 
 def test_the_only_server_may_exit_after_a_disk_error(tmp_path):

@@ -219,6 +219,10 @@ class Mount:
             self._handle(self._stalled.pop(unique))
         return point
 
+    def aim(self, **aim: Any) -> object:
+        """See :meth:`harness.agent.disk.stalls.PointStalls.aim`."""
+        return self._disk.stalls.aim(**aim)
+
     def hold(self, *, on: bool) -> None:
         """Makes all syncs wait, or lets them succeed."""
         self._holds = on

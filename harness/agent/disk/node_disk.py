@@ -18,15 +18,13 @@ from harness.agent.disk.inode import RESIZE, Inode
 from harness.agent.disk.losses import Loss
 from harness.agent.disk.recording import Recording
 from harness.agent.disk.set_up import SetUp
-from harness.agent.disk.stalls import Stalls
+from harness.agent.disk.stalls import PointStalls
 from harness.agent.disk.tree import Change, Snapshot, Tree
 
 _NAMED = 8
 """The description of a power loss names at most this many files, and as many other changes."""
 _NOUNS = {"create": "creation", "link": "creation", "remove": "removal", "rename": "rename"}
 _DRAWS = 1000
-RARE_GAP = 150
-"""A real server restarts slowly, so crashes at its frequent points would use up a fault's time."""
 FILLING_S = 2.0
 """For at most this long, a full disk accepts appends that need no new block."""
 
@@ -57,8 +55,8 @@ class NodeDisk(Device):
 
     def __init__(self, rng: random.Random) -> None:
         super().__init__(rng)
-        self.stalls = Stalls(rng, RARE_GAP)
         self.tree = Tree()
+        self.stalls: PointStalls = PointStalls(rng)
         self.set_up: SetUp | None = SetUp()
         self._synced: Inode | None = None
         self.recording: Recording | None = None

@@ -67,11 +67,13 @@ _CHANGES: dict[int, tuple[str, int | None]] = {
     Op.FSYNC: ("sync", None),
     Op.FSYNCDIR: ("sync", None),
     Op.SETATTR: ("change", None),
-    Op.FALLOCATE: ("change", None),
+    Op.FALLOCATE: ("allocate", None),
     Op.RENAME: ("rename", 8),
     Op.RENAME2: ("rename", 16),
     Op.LINK: ("link", 8),
     Op.UNLINK: ("remove", 0),
+    Op.MKDIR: ("create", 8),
+    Op.RMDIR: ("remove", 0),
 }
 """The operations that change files: a verb, and the position of the file's name in the request."""
 _MODE, _UID, _GID, _SIZE, _MTIME = 1, 2, 4, 8, 32
@@ -125,8 +127,9 @@ class Operations:
         if request.opcode not in _CHANGES or request.is_mapped_write:
             return False
         (operation, name_at), inode = _CHANGES[request.opcode], self.inodes[request.number]
-        name = "directory" if stat.S_ISDIR(inode.mode) else inode.path.rpartition("/")[2]
-        name = name if name_at is None else request.names(name_at)[0]
+        name = inode.path if name_at is None else inode.below(request.names(name_at)[0])
+        if request.opcode == Op.SETATTR and request.fields("I")[0] & _SIZE:
+            operation = "truncate"
         if self._disk.stalls.before(operation, name):
             return True
         if request.opcode != Op.WRITE:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import random
 import re
+from collections import Counter
 from collections.abc import Collection
+
+from harness.agent.disk.points import pattern_of, point_name
 
 IDLE = "other work"
 _NUMBERS = re.compile(r"[-_.]?(?:[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+)")
@@ -17,22 +20,16 @@ class Stalls:
     numbers, so that all segments of a log have the same points.
 
     Attributes:
-        chance: the probability that the server stalls at a rare point. With 1, it stalls at any.
+        chance: the probability that the server stalls at a point.
         at: the point at which the server has stalled, or None.
     """
 
-    def __init__(self, rng: random.Random, rare_gap: int = 1) -> None:
-        """A point that recurs after fewer than ``rare_gap`` points has a share of the chance."""
+    def __init__(self, rng: random.Random) -> None:
         self.chance = 0.0
         self.at: str | None = None
         self._rng = rng
         self._spared: Collection[str] = ()
         self._previous = IDLE
-        self._recovers = False
-        """Whether the server is followed from its last crash on. Then no point is frequent."""
-        self._rare_gap, self._passed = rare_gap, 0
-        self._last: dict[str, int] = {}
-        """Point → how many points the server had passed when it was last there."""
 
     def arm(self, chance: float, spared: Collection[str]) -> str | None:
         """See :meth:`harness.core.cluster.StallsDisks.stall`."""
@@ -43,7 +40,6 @@ class Stalls:
 
     def forget(self) -> None:
         """Forgets the server's operations, because it has ended or is not followed any more."""
-        self._recovers = self.at is not None
         self.at, self._previous = None, IDLE
 
     def before(self, operation: str, name: str = "") -> bool:
@@ -51,7 +47,7 @@ class Stalls:
         step = f"{operation} {_NUMBERS.sub('', name)}".strip()
         previous, self._previous = self._previous, step
         if {previous, step} != {IDLE}:
-            self._reach(f"between {previous} and {step}", is_usual=previous == IDLE)
+            self._reach(f"between {previous} and {step}")
         return self.at is not None
 
     def within(self) -> bool:
@@ -59,11 +55,43 @@ class Stalls:
         self._reach(f"in the middle of {self._previous}")
         return self.at is not None
 
-    def _reach(self, point: str, *, is_usual: bool = False) -> None:
-        self._passed += 1
-        gap = max(self._passed - self._last.get(point, 0), self._recovers * self._rare_gap // 2)
-        self._last[point] = self._passed
-        share = min(1, (1 if is_usual else gap) / self._rare_gap)
-        chance = self.chance * share if self.chance < 1 else 1
-        if self.at is None and point not in self._spared and self._rng.random() < chance:
+    def _reach(self, point: str) -> None:
+        if self.at is None and point not in self._spared and self._rng.random() < self.chance:
             self.at = point
+
+
+class PointStalls(Stalls):
+    """Follows a real server, whose points have the names of :mod:`harness.agent.disk.points`."""
+
+    def __init__(self, rng: random.Random) -> None:
+        super().__init__(rng)
+        self._reached: Counter[str] = Counter()
+        self.forget()
+
+    def forget(self) -> None:
+        self.at, self._previous, self._activity = None, "", ""
+        self._only: Collection[str] | None = None
+
+    def aim(
+        self, activity: str, points: Collection[str] | None
+    ) -> tuple[str | None, dict[str, int]]:
+        """See :meth:`harness.core.cluster.disks.AimsAtPoints.aim`."""
+        reached, self._reached = self._reached, Counter()
+        self._activity, self._only = activity, points
+        return self.arm(1, ()), dict(reached)
+
+    def before(self, operation: str, name: str = "") -> bool:
+        previous, self._previous = self._previous, f"{operation} {pattern_of(name)}"
+        if previous or self._activity or self._only is None:  # Else the name would be incomplete.
+            self._reach(point_name(self._previous, previous, self._activity))
+        return self.at is not None
+
+    def within(self) -> bool:
+        self._reach(point_name(f"the middle of {self._previous}", activity=self._activity))
+        return self.at is not None
+
+    def _reach(self, point: str) -> None:
+        if self.at is None:
+            self._reached[point] += 1
+        if self._only is None or point in self._only:
+            super()._reach(point)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,9 +79,27 @@ class StallsDisks(Protocol):
         in ``spared``.
 
         Returns:
-            The point at which the server has stalled, such as ``between create snap and remove
+            The point at which the server has stalled, such as ``remove log, after create
             snap``. None if it has not stalled. With a ``chance`` of 0, the disk forgets the point.
         """
+
+
+class Aim(NamedTuple):
+    """Where a server stalls: at ``points``, or at any point if that is None.
+
+    ``activity`` is what the server does from now on. It becomes a part of the points' names.
+    """
+
+    activity: str
+    points: Sequence[str] | None = ()
+
+
+@runtime_checkable
+class AimsAtPoints(Protocol):
+    """A :class:`StallsDisks` that can stall a server at chosen points."""
+
+    async def aim(self, node: str, aim: Aim) -> tuple[str | None, Mapping[str, int]]:
+        """Like ``stall``. Also returns how often each point was reached since the last call."""
 
 
 @runtime_checkable

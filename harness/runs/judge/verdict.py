@@ -21,6 +21,7 @@ from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
+from harness.core.points import visits_of
 from harness.core.run import Adequacy, Ending, RunRecord
 from harness.core.verdict import (
     LEVELS,
@@ -96,7 +97,10 @@ def _outcome(
     if record.noticed and any(it.checker in (INVARIANTS, MODEL) for it in results):
         words = "An invariant or the model judged an answer differently during and after the load."
         return Ending.of(RunOutcome.UNDECIDED, words, found)
-    return Ending.of(RunOutcome.PASSED, _tested(name, found) + _doubts(results), found)
+    words = _tested(name, found)
+    for kind, visits in visits_of(record.faults).items():
+        words += f" The faults hit {len(+visits):,} of {counted(len(visits), kind)}."
+    return Ending.of(RunOutcome.PASSED, words + _doubts(results), found)
 
 
 def ending_again(record: RunRecord, results: Sequence[CheckResult]) -> Ending:

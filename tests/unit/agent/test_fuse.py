@@ -219,7 +219,7 @@ os.unlink(top / "l")
 disks.ask("n1", "obey")
 
 # A process stalls between two operations, and can be killed there.
-first = ["between other work and create snap"]
+first = ["create snap-*"]
 disks.ask("n1", "stall", chance=1, spared=first)
 if (child := os.fork()) == 0:
     os.close(os.open(top / "snap-2", os.O_CREAT))
@@ -227,14 +227,14 @@ if (child := os.fork()) == 0:
     os._exit(0)
 while not (point := disks.ask("n1", "stall", chance=1, spared=first)):
     pass
-assert point == "between create snap and remove log", point
+assert point == "remove log, after create snap-*", point
 os.kill(child, 9)
 assert os.waitpid(child, 0)[1] == 9
 disks.ask("n1", "stall", chance=0, spared=[])
 assert {"snap-2", "log"} <= set(os.listdir(top))
 
 # A kill can also cut a write between two blocks.
-first = ["between other work and write snap"]
+first = ["write snap-*"]
 disks.ask("n1", "stall", chance=1, spared=first)
 if (child := os.fork()) == 0:
     os.write(os.open(top / "snap-2", os.O_WRONLY), b"x" * 8192)
@@ -244,7 +244,7 @@ while not (point := disks.ask("n1", "stall", chance=1, spared=first)):
 os.kill(child, 9)
 os.waitpid(child, 0)
 disks.ask("n1", "stall", chance=0, spared=[])
-assert (point, (top / "snap-2").read_bytes()) == ("in the middle of write snap", b"x" * 4096)
+assert (point, (top / "snap-2").read_bytes()) == ("the middle of write snap-*", b"x" * 4096)
 
 # A server that is not killed continues without an error.
 disks.ask("n1", "stall", chance=1, spared=[])

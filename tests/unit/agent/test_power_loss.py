@@ -49,23 +49,14 @@ def test_a_full_disk_cuts_an_append_at_the_end_of_its_block(monkeypatch):
             disk.write(file, file.content.size, b"f")
 
 
-def test_most_crashes_do_not_go_to_the_frequent_points():
-    stalls, points = NodeDisk(random.Random(1)).stalls, []
-    stalls.arm(0.35, ())
-    for operation in (["write", "sync"] * 100 + ["rename"]) * 100:
-        if stalls.before(operation):
-            points.append(str(stalls.at))
-            stalls.at = None
-    assert sum("rename" in it for it in points) > len(points) / 4
-
-
-def test_a_recovering_server_crashes_soon():
-    stalls = NodeDisk(random.Random(1)).stalls
-    stalls.arm(1, ())
-    for _ in range(5):
-        assert any(map(stalls.before, ["write", "sync"] * 20))
-        stalls.arm(0, ())
-        stalls.arm(0.35, ())
+def test_a_server_stalls_only_at_the_points_that_are_aimed_at():
+    stalls, point = NodeDisk(random.Random(1)).stalls, "rename a, after sync a, during compact()"
+    stalls.aim("", [point])
+    assert not any(stalls.before(verb, "a") for verb in ("sync", "rename") * 2)
+    reached = {"rename a, after sync a": 2, "sync a, after rename a": 1}
+    assert stalls.aim("compact()", [point]) == (None, reached)
+    assert [stalls.before(verb, "a") for verb in ("sync", "rename", "write")] == [False, True, True]
+    assert stalls.aim("", [])[0] == point
 
 
 def test_points_have_no_hexadecimal_numbers():
@@ -73,7 +64,7 @@ def test_points_have_no_hexadecimal_numbers():
     stalls.before("write", "log.1b")
     stalls.arm(1, ())
     stalls.before("sync", "data.db")
-    assert stalls.at == "between write log and sync data.db"
+    assert stalls.at == "sync data.db, after write log.*"
 
 
 def test_a_loss_names_its_files():

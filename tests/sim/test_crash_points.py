@@ -1,0 +1,100 @@
+"""The crashes of real nodes, made repeatable with simulated disks that can aim."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from harness.agent.disk.stalls import IDLE, PointStalls
+from harness.core.faults import Effect
+from harness.core.operations import Outcome
+from harness.core.points import Points, visits_of
+from harness.nemesis.rounds import crash
+from harness.runs.execute import run_quietly
+from harness.runs.plan.prepare import plan_of
+from harness.runtime.sim.cluster import SimDisks, SimProcesses
+from harness.runtime.sim.network import SimNetwork
+from tests.sim.outside import hide_internals, prepared, run
+
+OPTIONS = {"nemesis": "crash:every", "nodes": 3, "time_limit": 15, "rate": 30}
+
+
+@pytest.fixture(autouse=True)
+def disks_that_aim(monkeypatch):
+    class Stalls(PointStalls):
+        def before(self, operation, name=""):
+            return operation != IDLE and super().before(operation, name)
+
+    async def aim(disks, node, wanted):
+        return disks.hosts[node].disk.stalls.aim(*wanted)
+
+    async def listening(*_):
+        return [1]
+
+    hide_internals(monkeypatch)
+    monkeypatch.setattr("harness.agent.disk.in_memory.Stalls", Stalls)
+    monkeypatch.setattr(SimDisks, "aim", aim, raising=False)
+    monkeypatch.setattr(SimNetwork, "listening", listening, raising=False)
+    monkeypatch.setattr(crash, "SeesConnections", object)
+
+
+def crashes(record):
+    steps = (step for fault in record.faults for step in fault.took_effect.figures["steps"])
+    return [step for step in map(crash.Step._make, steps) if step.point]
+
+
+def test_unvisited_points_come_first_and_a_rare_order_is_not_a_rare_point():
+    points = Points()
+    points.add({"a, after a": 500, "b, after b": 90, "a, after b": 1, "c, after a": 3, "d": 1})
+    points.visits.update(["d", "b, after b"])
+    order = ["c, after a", "a, after b", "a, after a", "d", "b, after b"]
+    assert sorted(points.occurrences, key=points.rank) == order
+
+
+def test_crashes_reach_every_activity_and_the_verdict_counts_the_points(tmp_path):
+    record = run(tmp_path, **OPTIONS | {"time_limit": 40})
+    steps, visits = crashes(record), visits_of(record.faults)["crash point"]
+    hit = {step.point for step in steps}
+    assert {step.activity for step in steps} == {"", "compact()", "the recovery", "the shutdown"}
+    assert "the end of compact()" in hit and any(step.at_once for step in steps)
+    assert f"hit {len(hit)} of {len(visits)} crash points" in record.ending.sentence
+
+
+def test_a_later_run_prefers_other_points(tmp_path):
+    first = {step.point for step in crashes(run(tmp_path, **OPTIONS)) if step.activity}
+    later = run_quietly(replace(prepared(**OPTIONS), visits=dict.fromkeys(first, 50)), tmp_path)
+    second = {step.point for step in crashes(later)}
+    assert first and second and not first & second
+
+
+def test_a_repetition_aims_at_the_same_points(tmp_path):
+    first = run(tmp_path, **OPTIONS)
+    visits = {step.point: 50 for step in crashes(first)}  # Free choices would avoid them.
+    again = run_quietly(replace(prepared(**OPTIONS), plan=plan_of(first), visits=visits), tmp_path)
+    before, now = (
+        {(step.node, step.point, step.how) for step in crashes(record)} for record in (first, again)
+    )
+    assert now <= before and len(now) > len(before) * 0.7
+
+
+def test_a_slow_server_serves_between_its_crashes(tmp_path, monkeypatch):
+    start, tasks = SimProcesses.start, []
+
+    async def resume(processes, node):
+        await asyncio.sleep(3)
+        await processes.resume(node)
+
+    async def start_slowly(processes, node):
+        await start(processes, node)
+        await processes.pause(node)
+        tasks.append(asyncio.create_task(resume(processes, node)))
+
+    monkeypatch.setattr(SimProcesses, "start", start_slowly)
+    record = run(tmp_path, **OPTIONS | {"nodes": 1, "time_limit": 60})
+    ends = sorted(span.start_ns for fault in record.faults for span in fault.spans(Effect.DOWN))
+    served = [call.end for call in record.history.operations if call.outcome is Outcome.OK]
+    lives = {sum(end < at for end in ends) for at in served}
+    late = [
+        step for step in crashes(record) if not step.at_once and step.activity != "the recovery"
+    ]
+    assert record.ending.exit_code == 0 and len(lives) > len(late) > 3
