@@ -147,9 +147,10 @@ def lines(suite: Suite, out: Path) -> Iterator[str]:
     for one in suite.combinations:
         if one.done and not one.tested and not suite.covered:
             yield f"no conclusive run: {one}"
-    if suite.covered:
+    if covered := coverage(suite):
         yield "Covered by conclusive runs:"
-        yield from (f"  {name:<10} {text}" for name, text in coverage(suite).items())
+        yield from (f"  {name:<10} {text}" for name, text in covered.items())
+    if suite.covered:
         if suite.covered.hints:
             yield "Not tested:"
             yield from (f"  {clean(it)}" for it in suite.covered.hints)
@@ -162,8 +163,11 @@ def _why_inconclusive(suite: Suite) -> str:
 
 
 def coverage(suite: Suite) -> dict[str, str]:
-    """What a suite that chose its own combinations has tested, as rows of a table."""
-    assert suite.covered
+    """What a suite has tested, as rows of a table. They do not repeat what the user listed."""
+    shares = suite.points.items()
+    points = ", ".join(f"{count(hit.found)} of {counted(hit.tried, kind)}" for kind, hit in shares)
+    if not suite.covered:
+        return {"points": clean(points)} if points else {}
 
     def runs_by(name: str) -> str:
         runs: Counter[str] = Counter()
@@ -177,6 +181,7 @@ def coverage(suite: Suite) -> dict[str, str]:
         "isolation": runs_by("isolation"),
         "nodes": runs_by("nodes"),
         "faults": faults or "none",
+        "points": points,
         "operations": f"{count(suite.covered.operations)} successful",
     }
     return {name: clean(text) for name, text in rows.items() if text}
@@ -217,8 +222,8 @@ def to_markdown(suite: Suite, out: Path) -> str:
     for one in suite.failures:
         parts = (f"{one.system}: {title(one)}", status(one), change(one), bisect_command(one, out))
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
+    rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
     if suite.covered:
-        rows += [f"- Covered {name}: {inline(it)}" for name, it in coverage(suite).items()]
         rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
     rows += [""] if rows else []
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
@@ -322,6 +327,10 @@ def to_data(suite: Suite, exit_code: int) -> dict[str, object]:
             for it in suite.failures
         ],
         "covered": asdict(suite.covered) if suite.covered else None,
+        "points": {
+            kind: {"visited": hit.found, "discovered": hit.tried}
+            for kind, hit in suite.points.items()
+        },
         "made_twice": [{"seed": it.spec.seed, "why": it.sentence} for it in suite.again],
     }
 

@@ -85,7 +85,7 @@ STORED = {
     "explanation.json": StoredFormat(),
     "trace.jsonl": StoredFormat(version=2),
     "clock-readings.jsonl": StoredFormat(),
-    "results.sqlite": StoredFormat(3, {1: _add_causes, 2: _add_coverage}),
+    "results.sqlite": StoredFormat(4, {1: _add_causes, 2: _add_coverage}),
 }
 """The stored formats by file name.
 

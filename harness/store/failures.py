@@ -16,6 +16,7 @@ from harness.suites.grouping import Group, Signs, group
 from harness.suites.novelty import Tally, Tested, origin
 
 RUNS = "from runs r join combinations c on c.number = r.combination"
+FINDINGS = "from findings r join combinations c on c.number = r.combination"
 
 
 @lru_cache(maxsize=10_000)
@@ -129,8 +130,8 @@ def _such_runs(failed: set[int], combinations: Mapping[int, Combination]) -> int
 def _read(db: sqlite3.Connection, suite: int, tested: str) -> _Suite:
     rows = db.execute(
         "select c.system, r.word, r.kind, r.symptom, r.cause, c.spec, c.number, r.seed, r.at, "
-        f"r.shape, ifnull(r.found_s, 0), r.sentence, r.folder {RUNS} "
-        "where c.suite = ? and r.kind != '' order by r.at, r.seed",
+        f"r.shape, ifnull(r.found_s, 0), r.sentence, r.folder {FINDINGS} "
+        "where c.suite = ? order by r.at, r.seed",
         (suite,),
     )
     runs = [_Failed(Signs(*row[:5]), _public_spec_of(row[5]), *row[6:]) for row in rows]

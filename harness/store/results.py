@@ -30,8 +30,8 @@ from harness.core.settings import HIDDEN
 from harness.core.stored_formats import STORED
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.codec import to_json
-from harness.store.failures import RUNS, failures, has_old_secrets, spec_of, tested_of
-from harness.suites.campaign import Combination, Covered, Example, RunSummary, Suite
+from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
+from harness.suites.campaign import Combination, Covered, Example, RunSummary, Share, Suite
 from harness.suites.novelty import Tested
 
 FILE = "results.sqlite"
@@ -57,6 +57,17 @@ create table if not exists runs (
   symptom text not null default '', cause text not null default '',
   faults text not null default '', operations integer not null default 0,
   primary key (combination, seed)) without rowid;
+create table if not exists further_findings (
+  combination integer not null, seed integer not null, kind text not null, symptom text not null,
+  cause text not null, sentence text not null, folder text not null);
+create view if not exists findings as
+  select combination, seed, at, word, shape, found_s, kind, symptom, cause, sentence, folder
+    from runs where kind != '' union all
+  select combination, seed, at, word, shape, found_s, f.kind, f.symptom, f.cause, f.sentence,
+    f.folder from further_findings f join runs using (combination, seed);
+create table if not exists points (
+  combination integer not null, kind text not null, name text not null, visits integer not null,
+  primary key (combination, kind, name)) without rowid;
 create index if not exists of_suite on combinations (suite);
 create index if not exists twice on runs (at) where before != ''
 """
@@ -266,7 +277,7 @@ class Results:
     def kept(self, suite: int, run: RunSummary) -> int:
         """The number of kept folders of runs that failed in the same way as ``run``."""
         query = (
-            f"select count(*) {RUNS} where r.folder != '' and "
+            f"select count(*) {FINDINGS} where r.folder != '' and "
             "(c.suite, c.system, r.kind, r.symptom, r.cause) = (?, ?, ?, ?, ?)"
         )
         values = (suite, run.spec.target, run.kind, run.symptom, run.cause)
@@ -289,7 +300,29 @@ class Results:
             row |= public({"sentence": tried.sentence, "before": tried.before}, redactor)
         names, values = ", ".join(row), ", ".join(f":{name}" for name in row)
         with self._db:
-            self._db.execute(f"insert or ignore into runs ({names}) values ({values})", row)
+            query = f"insert or ignore into runs ({names}) values ({values})"
+            if self._db.execute(query, row).rowcount and (tried.points or tried.further):
+                self._add_details(combination, tried, str(row["folder"]))
+
+    def _add_details(self, combination: int, run: RunSummary, folder: str) -> None:
+        redactor = redactor_for(run.spec)
+        query = "insert into further_findings values (?, ?, ?, ?, ?, ?, ?)"
+        for name, other in run.further.items():
+            texts = other.kind, other.symptom, other.cause, public(other.sentence, redactor)
+            place = folder and f"{folder}/{name}"
+            self._db.execute(query, (combination, run.spec.seed, *texts, place))
+        query = (
+            "insert into points values (?, ?, ?, ?) on conflict (combination, kind, name) "
+            "do update set visits = visits + excluded.visits"
+        )
+        for kind, visits in run.points.items():
+            for name, count in visits.items():
+                self._db.execute(query, (combination, kind, public(name, redactor), count))
+
+    def visits(self, combination: int) -> dict[str, int]:
+        """How often the runs of a combination have visited each fault point that they have seen."""
+        query = "select name, visits from points where combination = ?"
+        return dict(self._db.execute(query, (combination,)))
 
     def suite(self, number: int) -> Suite:
         """The complete result of a suite.
@@ -313,7 +346,14 @@ class Results:
         )
         every = tuple(combinations.values())
         covered = self._covered(number, hints) if explores else None
-        return Suite(number, began, ended, every, tuple(found), again, tested_of(tested), covered)
+        suite = Suite(number, began, ended, every, tuple(found), again, tested_of(tested), covered)
+        query = (
+            "select kind, sum(visited), count(*) from (select kind, max(visits) > 0 as visited "
+            "from points join combinations on number = combination where suite = ? "
+            "group by system, kind, name) group by kind"
+        )
+        rows = self._db.execute(query, (number,))
+        return replace(suite, points={kind: Share(*counts) for kind, *counts in rows})
 
     def _covered(self, suite: int, hints: str) -> Covered:
         query = f"select faults, operations {RUNS} where suite = ? and word in ('valid', 'invalid')"

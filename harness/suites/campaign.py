@@ -71,6 +71,9 @@ class RunSummary:
         cut: the phase in which the budget ended, if this has cost the run its verdict.
         folder: the folder of the run, if it stays.
         output, json: what such a run would print, without and with ``--json``.
+        points: the visits to fault points, by their kind and name. Only suites determine them.
+        further: the other findings of a run that continued after its first one, by their folders
+            within the run's folder.
     """
 
     spec: RunSpec
@@ -100,6 +103,8 @@ class RunSummary:
     folder: Path | None = field(default=None, kw_only=True)
     output: str = field(default="", kw_only=True)
     json: str = field(default="", kw_only=True)
+    points: Mapping[str, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
+    further: Mapping[str, RunSummary] = field(default_factory=dict, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,6 +361,8 @@ class Suite:
     """The code that the suite tested. None if it is unknown."""
     covered: Covered | None = None
     """None unless the suite has chosen its own combinations."""
+    points: Mapping[str, Share] = field(default_factory=dict)
+    """For each kind of fault point, how many of the discovered ones were visited."""
 
     @property
     def is_conclusive(self) -> bool:

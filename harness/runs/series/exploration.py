@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import count
 
 from harness.core.plan import RunSpec
+from harness.core.points import searches_states
 from harness.runs.series.driver import Budget
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.suite_log import SuiteLog
@@ -48,5 +49,5 @@ class Exploration:
         chosen = self._chosen.pop(run.spec.seed)
         if not (run.cut or self._explorer.counts(run)):
             self._log.results.set_hints(self._log.number, self._explorer.hints)
-        elif self._log.add(run, chosen):
+        elif self._log.add(run, chosen) and not searches_states(run.spec):
             self._repeats += [chosen] * REPEATS

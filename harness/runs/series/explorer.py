@@ -12,6 +12,7 @@ from itertools import product
 from typing import Any
 
 from harness.core.plan import FLAGS, RunSpec
+from harness.core.points import searches_states
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
 from harness.runs.plan.all_faults import can_damage
@@ -19,7 +20,15 @@ from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
 from harness.runs.search.swarm import TRANSACTIONS, swarm
-from harness.runs.series.themes import QUIET, READS, THEMES, Theme
+from harness.runs.series.themes import (
+    QUIET,
+    READS,
+    STATES,
+    STATES_SHARE,
+    STATES_SHARE_ALONE,
+    THEMES,
+    Theme,
+)
 from harness.suites.campaign import Combination, RunSummary
 
 LENGTHS = (1, 1, 1, 2, 1, 4)
@@ -73,6 +82,8 @@ class Explorer:
 
     def _always_fails(self, spec: RunSpec) -> bool:
         """Whether these faults would only show a known failure again, and hide all others."""
+        if searches_states(spec):  # It continues after a finding.
+            return False
         codes = self._ended[spec.nemeses]
         is_known = codes[ExitCode.VIOLATION] >= ENOUGH and not codes[ExitCode.VALID]
         return is_known and bool(spec.nemeses) and self._can.chooses_faults
@@ -80,7 +91,8 @@ class Explorer:
     def counts(self, run: RunSummary) -> bool:
         """Learns from a run. Returns False if it only showed that a choice does not fit."""
         spec = run.spec
-        self._ended[spec.asked_nemeses][run.exit_code] += 1
+        if not searches_states(spec):
+            self._ended[spec.asked_nemeses][run.exit_code] += 1
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
         if spec.intensity != "brutal" and spec.nemeses == self._hurried:
             # If more time has not helped, the faults are inconclusive anyway.
@@ -112,6 +124,20 @@ class Explorer:
         return False
 
     def _specs(self) -> Iterator[RunSpec]:
+        """The runs of the themes, with searches of crash states between them."""
+        can, turns, behind_s = self._can, Counter[object](), 0.0
+        for spec in self._themed():
+            yield spec
+            share = STATES_SHARE_ALONE if can.sizes == [1] else STATES_SHARE
+            behind_s += share * spec.time_limit_s
+            if behind_s > 0 and can.chooses_faults and can.workloads and 1 in can.sizes:
+                length = LENGTHS[turns[STATES] % len(LENGTHS)]
+                search = self._spec(STATES, length, can.workloads, turns)
+                if search and searches_states(search):
+                    behind_s -= (1 - share) * search.time_limit_s
+                    yield search
+
+    def _themed(self) -> Iterator[RunSpec]:
         turns: Counter[object] = Counter()
         workloads, due = self._can.workloads, 0.0
         for length, theme in product(LENGTHS, THEMES):
@@ -131,7 +157,10 @@ class Explorer:
             theme = QUIET
         if theme.faults == "all" and can.system.simulated:  # There, all faults come at once.
             theme = replace(theme, faults=None)
-        shortest_s = self._shortest_all_s if theme.faults == "all" else SHORTEST_S
+        if theme.faults == STATES.faults and can.system.simulated:  # There, it equals crash.
+            return None
+        is_long = theme.faults == "all" or theme is STATES
+        shortest_s = self._shortest_all_s if is_long else SHORTEST_S
         workload = _workload(theme, workloads, turns)
         spec = unless_given(
             replace(self.spec, workload=workload),

@@ -5,12 +5,14 @@ from __future__ import annotations
 import sys
 import time
 from collections import Counter
+from collections.abc import Mapping
 from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
 from io import BytesIO, TextIOWrapper
 from multiprocessing.connection import Connection
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import cast
 
 from harness.checker.checks.registry import TRACED
 from harness.core.causes import Cause
@@ -18,13 +20,16 @@ from harness.core.errors import HarnessError
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
+from harness.core.points import searches_states, visits_of
 from harness.core.protocols import HasLimits, HasTrace
 from harness.core.run import RunRecord
 from harness.core.steps import only_reads
 from harness.core.user_code import blamed
+from harness.core.values import Record
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.engine import PreparedRun
 from harness.engine.overload import was_overloaded
+from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline
 from harness.runs.execute import run_once, run_quietly
@@ -32,6 +37,7 @@ from harness.runs.judge.cause import with_cause
 from harness.runs.plan.prepare import prepare
 from harness.runs.search.coverage import coverage
 from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
+from harness.store import load_run
 from harness.store.results import pack
 from harness.suites.campaign import RunSummary
 
@@ -92,6 +98,25 @@ def _kind(record: RunRecord) -> str:
     return "" if record.ending.exit_code is ExitCode.VALID else record.ending.word
 
 
+def scope_of(spec: RunSpec) -> object:
+    """Runs with the same scope share visits. A search makes too many to share them with faults."""
+    return spec.target, searches_states(spec)
+
+
+def _with_findings(record: RunRecord, run: RunSummary) -> RunSummary:
+    """Adds the causes that a search has told apart. The run's own finding has no folder."""
+    further = {}
+    for result in record.results:
+        for found in cast(tuple[Record, ...], result.figures.get("findings", ())):
+            cause = public(str(found.get("cause")), redactor_for(run.spec))
+            if folder := str(found.get("folder")):
+                other = summary_of(load_run(record.folder / folder), run.spec, 0)
+                further[folder] = replace(other, cause=cause)
+            else:
+                run = replace(run, cause=cause)
+    return replace(run, further=further)
+
+
 @dataclass(frozen=True, slots=True)
 class Job:
     """Makes a run in a temporary folder. Objects of this class can be sent to another process.
@@ -102,6 +127,7 @@ class Job:
         yes: allows faults on other machines.
         states: whether the summary has the states that the run reached, for a guided search.
         parent: see :class:`Deadline`.
+        visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
     """
 
     folder: Path
@@ -109,6 +135,7 @@ class Job:
     yes: bool = field(default=False, kw_only=True)
     states: bool = field(default=False, kw_only=True)
     parent: Connection | None = field(default=None, kw_only=True)
+    visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
@@ -126,6 +153,7 @@ class Job:
             if run.simulated:
                 record = run_quietly(run, out)
             else:
+                run = replace(run, visits=self.visits.get(scope_of(spec), {}))
                 record = self.make(replace(run, on_load=deadline.on_load), out, deadline)
         except Exception as raised:
             if not isinstance(error := blamed(raised), HarnessError):
@@ -210,6 +238,8 @@ class SuiteJob(Job):
         successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
         only_read = all(map(only_reads, successful))
         tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
+        if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
+            tried = replace(tried, points=visits_of(record.faults, record.results))
         if tried.exit_code is ExitCode.VALID:
             kept = (it.reason for it in record.results if it.checker in ISOLATION_LEVELS)
             levels = (f" Isolation: {it}." for it in kept)
@@ -218,7 +248,8 @@ class SuiteJob(Job):
         cause = (with_cause(record, store=True).ending.cause or Cause()).id
         sentence = " ".join((tried.sentence, *record.not_shown))
         packed = pack(record.folder)
-        return replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)
+        tried = replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)
+        return _with_findings(record, tried) if searches_states(tried.spec) else tried
 
     def _needed_faults(self, record: RunRecord, tried: RunSummary) -> str:
         """Shrinks a failure, and returns the kinds of faults that are enough to cause it.

@@ -121,7 +121,7 @@ def run_suite(
             is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
             return not is_late and spec not in log.dead_ends
 
-        job = SuiteJob(scratch, part.until, log.shrunk, yes=True)
+        job = SuiteJob(scratch, part.until, log.shrunk, yes=True, visits=log.visits)
         executor: Executor
         # Two workers must not inject faults into the same machines, so these runs stay here.
         if scheduler and not specs[0].is_remote:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
@@ -15,6 +16,7 @@ from harness.privacy.public import public, redactor_for
 from harness.reports.words import outcome, spec_command
 from harness.runs.deadline import AFTER_LOAD_S
 from harness.runs.series.dead_ends import DeadEnds
+from harness.runs.series.job import scope_of
 from harness.store import load_run
 from harness.store.results import Results, unpack
 from harness.suites.campaign import Combination, RunSummary
@@ -51,6 +53,7 @@ class SuiteLog:
     dead_ends: DeadEnds = field(default_factory=DeadEnds)
     shrunk: Counter[str] = field(default_factory=Counter)
     code: ExitCode = ExitCode.VALID
+    visits: dict[object, Counter[str]] = field(default_factory=dict)
     _numbers: dict[RunSpec, int] = field(init=False)
     _seen: set[Signs] = field(default_factory=set)
     _extra_s: list[float] = field(default_factory=list)
@@ -58,6 +61,13 @@ class SuiteLog:
     def __post_init__(self) -> None:
         self.made = self.results.combinations(self.number)
         self._numbers = {made.spec: number for number, made in self.made.items()}
+        for number, made in self.made.items():
+            self._count(made.spec, self.results.visits(number))
+
+    def _count(self, spec: RunSpec, visits: Mapping[str, int]) -> None:
+        total = Counter(self.visits.get(scope_of(spec)))  # A thread may be sending the old one.
+        total.update(visits)
+        self.visits[scope_of(spec)] = total
 
     def duration_s(self, spec: RunSpec) -> float:
         """How much of the budget a run on real nodes needs, with its set-up and its checks."""
@@ -72,18 +82,24 @@ class SuiteLog:
         if combination.spec not in self._numbers:
             self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
         number, folder = self._numbers[combination.spec], None
-        if run.packed and self.results.kept(self.number, run) < self.keep:
+        findings = run, *run.further.values()
+        if run.packed and min(self.results.kept(self.number, one) for one in findings) < self.keep:
             folder = self.results.place(number, run.spec)
             unpack(run.packed, folder)
-            reports.write_if_possible(load_run(folder))
+            for name in ("", *run.further):  # Reports contain the paths of their folders.
+                reports.write_if_possible(load_run(folder / name))
         self.results.add(number, run, folder)
+        for visits in run.points.values():
+            self._count(run.spec, visits)
         self.shrunk[run.kind] += bool(run.shape)
         is_new = False
         if run.exit_code is ExitCode.VIOLATION:
-            before = len(group(self._seen))
-            self._seen.add(Signs(run.spec.target, run.word, run.kind, run.symptom, run.cause))
-            if is_new := len(group(self._seen)) > before:
-                self._say(f"{combination}, seed {run.spec.seed}: {run.sentence}", run)
+            for one in findings:
+                before = len(group(self._seen))
+                self._seen.add(Signs(run.spec.target, one.word, one.kind, one.symptom, one.cause))
+                if len(group(self._seen)) > before:
+                    is_new = True
+                    self._say(f"{combination}, seed {run.spec.seed}: {one.sentence}", run)
         elif run.wall_s > run.spec.time_limit_s:
             self._extra_s.append(run.wall_s - run.spec.time_limit_s)
         if self.dead_ends.add(run):

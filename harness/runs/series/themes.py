@@ -41,6 +41,11 @@ QUIET = Theme("", 15, rate=1000.0)
 The more of a system's workloads are transactions, the more themes are followed by such a run.
 """
 
+STATES = Theme("crash:every", 30, LOSSES, nodes=1)
+"""The search over the crash states of one node. It has a turn whenever it is behind its share."""
+STATES_SHARE, STATES_SHARE_ALONE = 0.2, 0.5
+"""Its share of the time if the system can have one node, and if it cannot have more."""
+
 THEMES = (
     Theme("all", 20, LOSSES),
     QUIET,
@@ -48,6 +53,7 @@ THEMES = (
     Theme("pause:leader", 20, READS),
     Theme("crash", 25, LOSSES, rate=300.0, nodes=1),
     Theme("kill:all,partition:one", 25, LOSSES, "brutal"),
+    Theme("crash:every", 25, LOSSES, rate=300.0),
     Theme("snapshot", 10, STREAMS, "brutal"),
     Theme("disk:lost-sync", 10, LOSSES, "brutal", nodes=1),
     Theme("late:leader", 30, READS),

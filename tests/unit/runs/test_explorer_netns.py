@@ -7,6 +7,7 @@ import pytest
 
 from harness.cli import main
 from harness.core.outcome import RunOutcome
+from harness.core.points import searches_states
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
 from harness.runs.search.repertoire import Repertoire
@@ -137,8 +138,8 @@ def test_a_failure_is_repeated_and_the_summary_says_what_is_left(suite):
 
 
 def test_a_rare_failure_is_counted_among_all_runs_with_its_faults(suite):
-    _, specs, text = suite(lambda it: it.seed == 1, "--seed=1", "--nodes=1")
-    alike = [it for it in specs if it.optional]
+    _, specs, text = suite(lambda it: it.seed == 2, "--seed=1", "--nodes=1")
+    alike = [spec for spec in specs if spec.nemeses == specs[1].nemeses]
     assert len({it.time_limit_s for it in alike}) > 1 and f"1 of {len(alike)} such runs" in text
 
 
@@ -173,3 +174,15 @@ def test_most_runs_need_a_verdict(suite):
 def test_no_listed_run_starts_that_would_end_after_the_budget(suite):
     _, specs, text = suite(lambda _: 0, "--seeds=100")
     assert len(specs) == 600 // (specs[0].time_limit_s + 20) and "--resume" in text
+
+
+@pytest.mark.parametrize(("server", "share", "sizes"), [("sh", 0.5, {1}), (CLUSTER, 0.2, {1, 3})])
+def test_crash_states_come_early_and_keep_their_share_after_findings(client, server, share, sizes):
+    explorer, specs = Explorer(spec_from({"server": server, "client": client()}), 600), []
+    for combination in islice(explorer.combinations(), 40):
+        specs.append(spec := combination.spec)
+        explorer.counts(RunSummary(spec, "", ExitCode(searches_states(spec)), ""))
+    searched_s = sum(spec.time_limit_s for spec in specs if searches_states(spec))
+    assert searches_states(specs[1])
+    assert searched_s / sum(spec.time_limit_s for spec in specs) == pytest.approx(share, abs=0.1)
+    assert {spec.nodes for spec in specs if spec.nemeses == ("crash:every",)} == sizes

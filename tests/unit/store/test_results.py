@@ -12,6 +12,7 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
@@ -20,6 +21,9 @@ from hypothesis import strategies as st
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
+from harness.reports.suites import coverage
+from harness.runs.series.job import scope_of
+from harness.runs.series.suite_log import SuiteLog
 from harness.store.results import Results, pack, unpack
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.novelty import Novelty
@@ -150,3 +154,18 @@ def test_no_file_is_unpacked_outside_the_folder(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="outside"):
         unpack(packed.getvalue(), tmp_path / "run")
     assert not (tmp_path / "outside").exists()
+
+
+def test_each_finding_is_a_failure_and_visits_outlast_the_process(results, tmp_path):
+    def open_log() -> SuiteLog:
+        return SuiteLog(results, number, tmp_path, 1, Mock())
+
+    number, spec = results.begin(COMBINATIONS, 0, 2), SPECS[0]
+    for seed, causes in enumerate(("ab", "bc")):
+        own, other = (replace(summary(spec, seed, "set: lost"), cause=cause) for cause in causes)
+        points = {"call": {"commit": 2, "begin": seed, "rollback": 0}}
+        open_log().add(replace(own, further={"2": other}, points=points), COMBINATIONS[0])
+    suite = results.suite(number)
+    assert {found.cause: found.share.found for found in suite.failures} == {"a": 1, "b": 2, "c": 1}
+    assert dict(open_log().visits[scope_of(spec)]) == {"commit": 4, "begin": 1, "rollback": 0}
+    assert coverage(suite) == {"points": "2 of 3 calls"}

@@ -132,6 +132,7 @@ def results_of_version_1(out: Path) -> bytes:
     with closing(Results(out, make=True)) as results:
         results.begin([Combination(RunSpec(target="old"))], 0, 1)
     with closing(sqlite3.connect(out / FILE)) as db:
+        db.executescript("drop view findings; drop table further_findings; drop table points")
         for column in ("tested", "explores", "hints"):
             db.execute(f"alter table suites drop column {column}")
         for column in ("symptom", "cause", "faults", "operations"):
