@@ -426,7 +426,9 @@ class Agent:
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:
         """Sends SIGTERM, then SIGKILL. Returns ``ended``: whether SIGTERM was enough."""
-        return {"ended": await processes.stop(self._server(node), timeout_s)}
+        has_disk = self._disks is not None and node in self._disks.mount_points
+        is_stuck = partial(self._ask_disk, node, "stalls_shutdown") if has_disk else bool
+        return {"ended": await processes.stop(self._server(node), timeout_s, is_stuck)}
 
     async def _do_pause(self, node: str) -> None:
         """Stops all processes of the server with SIGSTOP."""

@@ -126,7 +126,9 @@ class _Visitor:
         if operator := operator_of(context.target):
             for name in operator.named:
                 self.actions[f"{name}()"] = partial(operator.act, context.cluster, name)
-        self.repeats = self.has_port = False
+        self.repeats, self.has_port = bool(fault.steps), False
+        self.idle = Step(node, LOAD)
+        """Fills the time after the repeated steps, and is not recorded."""
 
     async def run(self) -> None:
         for step in self._steps():
@@ -141,10 +143,9 @@ class _Visitor:
         await stalls_of(self.context).stall(self.node, 0)
 
     def _steps(self) -> Iterator[Step]:
-        self.repeats = bool(self.fault.steps)
         yield from (step for step in self.fault.steps if step.node == self.node)
         while self.repeats:
-            yield Step(self.node, LOAD)
+            yield self.idle
         while True:
             # Each action first runs to its end, which shows its points.
             if new := [name for name in self.actions if END + name not in self.known.occurrences]:
@@ -181,8 +182,8 @@ class _Visitor:
         return Aim(activity, due if early else [*due, step.point])
 
     async def _take(self, step: Step) -> None:
-        is_down = self.node in self.fault.down
-        step = step._replace(at_once=step.at_once and is_down)
+        if step.at_once and self.node not in self.fault.down:
+            step = step._replace(at_once=False)
         if step.activity == RECOVERY:
             point = await self._recover(step, self._aim(step))
         elif not (point := await self._recover(step, Aim(RECOVERY))) and not step.at_once:
@@ -191,7 +192,7 @@ class _Visitor:
             point = await (self._act(step) if step.activity else self._load(step))
         if point:
             await self._crash(step._replace(activity=_activity_of(point), point=point))
-        elif not self.fault.over and (step.point or step.activity or not self.repeats):
+        elif not self.fault.over and step is not self.idle:
             self.fault.done.append(step._replace(point=""))
             self.known.misses[step.point] += 1
 
@@ -202,7 +203,6 @@ class _Visitor:
         self.known.visits[step.point] += 1
         self.fault.done.append(step._replace(how=how))
         await shielded(self.fault.crash(self.context, self.node, step.point, power=how == POWER))
-        await asyncio.sleep(2 * POLL_S)  # An interrupted shutdown must not find the next server.
 
     async def _load(self, step: Step) -> str | None:
         is_repeated = self.repeats and step.point
@@ -259,6 +259,8 @@ class _Visitor:
         task = asyncio.create_task(act())
         try:
             point = await self._watch(aim, ACTION_S, has_returned, finishes=True)
+            if step.activity == SHUTDOWN:  # It ends with a kill if the server has stalled.
+                await asyncio.wait([task])
         finally:
             await stop([task])
         if point or task.cancelled() or task.exception():

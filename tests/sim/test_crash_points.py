@@ -74,6 +74,7 @@ def test_a_repetition_aims_at_the_same_points(tmp_path):
     before, now = (
         {(step.node, step.point, step.how) for step in crashes(record)} for record in (first, again)
     )
+    assert again.faults[0].ended_ns < first.faults[0].ended_ns + 4e9
     assert now <= before and len(now) > len(before) * 0.7
 
 

@@ -223,6 +223,10 @@ class Mount:
         """See :meth:`harness.agent.disk.stalls.PointStalls.aim`."""
         return self._disk.stalls.aim(**aim)
 
+    def stalls_shutdown(self) -> bool:
+        """Whether the server waits for a crash that was aimed inside its shutdown."""
+        return str(self._disk.stalls.at).endswith("during the shutdown")
+
     def hold(self, *, on: bool) -> None:
         """Makes all syncs wait, or lets them succeed."""
         self._holds = on

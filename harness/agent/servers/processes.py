@@ -83,8 +83,8 @@ def reap() -> None:
                     child.returncode = os.waitstatus_to_exitcode(ended[1])
 
 
-async def stop(find: Find, timeout_s: float) -> bool:
-    """Sends SIGTERM once, and SIGKILL if the server has not ended after ``timeout_s``.
+async def stop(find: Find, timeout_s: float, is_stuck: Callable[[], bool] = bool) -> bool:
+    """Sends SIGTERM once, and SIGKILL after ``timeout_s`` or when the server ``is_stuck``.
 
     Returns:
         Whether SIGTERM was enough.
@@ -92,7 +92,7 @@ async def stop(find: Find, timeout_s: float) -> bool:
     send(find(), signal.SIGTERM)
     deadline = time.monotonic() + timeout_s
     while find():
-        if time.monotonic() > deadline:
+        if time.monotonic() > deadline or is_stuck():
             await send_until_effect(find, signal.SIGKILL)
             return False
         await asyncio.sleep(0.005)
