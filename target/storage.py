@@ -16,7 +16,7 @@ which replaces the one at its index and all later ones. The third is a reset, wh
 entries and leaves only the snapshot. Every segment starts with the term and the vote, so older
 segments can be deleted when a snapshot covers their entries.
 
-A crash can leave the beginning of an unfinished write. This *torn tail* can only be in the last
+A crash can leave any sectors of an unfinished write. This *torn tail* can only be in the last
 segment, after everything that was synced. It is removed at the next start. No acknowledged data is
 lost, because the node acknowledges data only after the sync. Every other error is damage to data
 that may have been acknowledged. Then the server refuses to start, because it would otherwise lose
@@ -244,18 +244,16 @@ class Storage:
             length, length_crc, crc = _RECORD.unpack_from(data, at)
             place = _checksum_start(segment.number, at)
             if zlib.crc32(data[at : at + 4], place) != length_crc:
-                if any(data[at:]) and _unwritten_from(data, at) >= start:
+                if not _has_unwritten_sector(data, at, start):
                     raise self._damage(segment.name, at, "a record's length is wrong")
                 break
             if start + length > len(data):
                 break
             payload = data[start : start + length]
             if zlib.crc32(payload, place) != crc and "damage-accepted" not in self._bugs:
-                if start + length == len(data) and (
-                    _has_unwritten_sector(data, at) or "damage-cut-off" in self._bugs
-                ):
+                if start + length == len(data) and "damage-cut-off" in self._bugs:
                     break
-                if _unwritten_from(data, at) < start + length:
+                if _has_unwritten_sector(data, at, start + length):
                     break
                 raise self._damage(segment.name, at, "a record does not match its checksum")
             try:
@@ -402,22 +400,11 @@ def _state(hard: HardState) -> bytes:
     return _STATE.pack(STATE, hard.term, voted) + (hard.vote or "").encode()
 
 
-def _unwritten_from(data: bytes, at: int) -> int:
-    """Finds where the unwritten end of the file begins, at ``at`` or later.
-
-    From there on, the file has only zeros. The result is ``at``, the start of a later sector, or
-    the end of the file. No synced record reaches beyond this position, because the last byte of a
-    record is never zero.
-    """
-    filled = len(data.rstrip(b"\0"))
-    return at if filled <= at else min(-(-filled // SECTOR) * SECTOR, len(data))
-
-
-def _has_unwritten_sector(data: bytes, at: int) -> bool:
-    """Whether a sector of the record at ``at`` was never written. Its length must be intact.
+def _has_unwritten_sector(data: bytes, at: int, until: int) -> bool:
+    """Whether a sector with bytes of the record at ``at``, before ``until``, was never written.
 
     There can be such sectors, because a file grows before its data is written. A sector that has
     only the beginning of the length does not count, because small lengths begin with zeros.
     """
-    ends = range(((at + _LENGTH.size) // SECTOR + 1) * SECTOR, len(data) + SECTOR, SECTOR)
+    ends = range(((at + _LENGTH.size - 1) // SECTOR + 1) * SECTOR, until + SECTOR, SECTOR)
     return not all(any(data[max(at, end - SECTOR) : end]) for end in ends)

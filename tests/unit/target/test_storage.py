@@ -230,16 +230,22 @@ def test_a_sector_that_was_never_written_is_a_torn_tail(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     assert storage.boot.entries == list(entries(1, 1, 1))
     storage.close()
-    # If a record follows, the damaged one was synced before. So this is damage, not a torn tail.
+
+
+@pytest.mark.parametrize("sector", range(4))
+def test_later_sectors_of_a_batch_can_reach_the_disk_first(tmp_path: Path, sector: int) -> None:
     storage = opened(tmp_path)
-    storage.save([Save(1, None, entries(2, 2, 1, size=4 * SECTOR))])
-    storage.save([Save(2, None, entries(3, 3, 1))])
+    storage.save([Save(1, HardState(1, "n1"), entries(1, 1, 1))])
+    (whole,) = segments(tmp_path)
+    start, end = max(whole.stat().st_size, sector * SECTOR), (sector + 1) * SECTOR
+    storage.save([Save(2, None, entries(2, 99, 1))])
+    data = whole.read_bytes()
+    whole.write_bytes(data[:start].ljust(end, b"\0") + data[end:])
+    storage = reopened(storage)
+    kept = storage.boot.entries
+    assert 0 < len(kept) < 99
+    assert kept == list(entries(1, len(kept), 1))
     storage.close()
-    data = bytearray(whole.read_bytes())
-    data[2 * SECTOR : 3 * SECTOR] = bytes(SECTOR)
-    whole.write_bytes(data)
-    with pytest.raises(StorageError, match="does not match its checksum"):
-        opened(tmp_path)
 
 
 @pytest.mark.parametrize("sectors", [1, 2, 3])
