@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from harness.core.cluster import DiskTrouble, Provision, ServerSpec
+from harness.core.crash_states import CrashState
 from harness.core.errors import EnvironmentFailure
 from harness.core.protocols import Containers
 from harness.runs.plan.options import spec_from
@@ -111,6 +112,21 @@ def test_a_power_loss_keeps_only_what_is_synced_and_a_killed_agent_leaves_no_mou
         assert mounts_of(cluster)
         processes.engine.remove(f"harness-{cluster.request.run_id}-agent")
         assert not mounts_of(cluster)
+
+    on_cluster(shop, tmp_path, steps, disks=True)
+
+
+@pytest.mark.soak
+def test_mounted_folders_follow_a_recording_and_an_archive(shop, tmp_path):
+    async def steps(cluster, processes, run):
+        await cluster.disks.record("a")
+        run(WRITE)
+        await cluster.disks.save_log("a", "log")
+        archive = await cluster.disks.archive("a")
+        await cluster.disks.return_to("a", "log", CrashState(0))
+        assert run("import os; print(os.path.exists('/db/new'))") == "False"
+        await cluster.disks.record("a", archive)
+        assert run(f"{READ}; print(open('/db/new').read())") == "image init host\nsynced"
 
     on_cluster(shop, tmp_path, steps, disks=True)
 

@@ -91,7 +91,7 @@ class Twins:
             self.change_file(verb, file, rng.choice(PLACES), rng.choice(PLACES[1:]))
 
     def change_name(self, verb, inode, folder, name):
-        tree, words = self.tree, (verb, inode.path, folder.below(name))
+        tree, words = self.tree, [verb, inode.path, folder.below(name)]
         old, new = self.top / inode.path, self.top / folder.below(name)
         if verb in ("create", "mkdir"):
             new.mkdir() if verb == "mkdir" else new.touch(exist_ok=False)
@@ -105,7 +105,7 @@ class Twins:
             tree.link(folder, name, inode)
         elif verb == "rename":
             old.rename(new)
-            tree.rename(*inode.names[-1], folder, name)
+            tree.rename(inode.names[-1][0], old.name, folder, name)
         else:
             old.rmdir() if old.is_dir() else old.unlink()
             tree.remove(*inode.names[-1])
@@ -141,6 +141,8 @@ def mounted(image, top):
     script = 'mount -o loop "$0" "$1" && echo && cat && umount "$1"'
     command = ["unshare", "--mount", "sh", "-c", script, image, top]
     with subprocess.Popen(command, stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True) as holder:
+        assert holder.stdout
+        assert holder.stderr
         if not holder.stdout.readline():
             unavailable(f"cannot mount a loop device: {holder.stderr.read()}")
         yield Path(f"/proc/{holder.pid}/root{top}/data")
@@ -244,7 +246,7 @@ def formatted(folder: Path, system: str) -> Path:
 @pytest.mark.parametrize("seeds", [6, pytest.param(500, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("system", PACKAGES)
 def test_the_model_allows_what_is_left(tmp_path, system, seeds):
-    empty, kinds = formatted(tmp_path, system), Counter()
+    empty, kinds = formatted(tmp_path, system), Counter[str]()
     for seed in range(seeds):
         twins, real = crash(empty, seed)
         kinds[kind := kind_of(twins, real, system)] += 1

@@ -32,7 +32,7 @@ class _Reader:
     def __init__(self, file: Inode) -> None:
         self._content, self._at = file.content, 0
 
-    def read(self, size: int) -> bytes:
+    def read(self, size: int = BLOCK) -> bytes:
         self._at += size
         return self._content.read(self._at - size, size)
 

@@ -59,8 +59,9 @@ class Loss(NamedTuple):
 
     def remains(self, tree: Tree) -> dict[Inode, Remains]:
         """What is left of each file that can lose something."""
-        files = self.files if self.journal == ALL else tree.dirty
-        return {file: self._remains_of(file) for file in files}
+        others = () if self.journal == ALL else tree.dirty
+        late = (file for file in others if file.unsynced[-1].moment > self.journal)
+        return {file: self._remains_of(file) for file in dict.fromkeys((*self.files, *late))}
 
     def _remains_of(self, file: Inode) -> Remains:
         own = self if file in self.files else Loss()

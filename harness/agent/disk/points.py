@@ -11,11 +11,16 @@ _NUMBERS = re.compile(
     r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+",
     re.IGNORECASE,
 )
+_RANDOM = re.compile(
+    r"(?<=\btmp)(?:[^\W_]{6}|\w{8}|\.[^\W_]{10})\b"
+    r"|(?<=[-_.])(?=[^\W_]+[A-Z])(?=[^\W_]*[a-z])[^\W_]{6}\b"
+)
+"""The temporary names of Rust, Python and mktemp(1), and most of those of mkstemp(3)."""
 
 
 def pattern_of(path: str) -> str:
     """A path without its numbers, such as ``wal/*.log``. The data folder itself is ``.``."""
-    return re.sub(r"\*(?:[-_.]?\*)+", "*", _NUMBERS.sub("*", path)) or "."
+    return re.sub(r"\*(?:[-_.]?\*)+", "*", _NUMBERS.sub("*", _RANDOM.sub("*", path))) or "."
 
 
 def point_name(operation: str, previous: str = "", activity: str = "") -> str:

@@ -133,7 +133,7 @@ class Recording:
         groups, gaps = states.files_at_risk(self._tree), {}
         synced = near[-1].inode if near and near[-1].verb == "sync" else None
         for pattern, files in groups.items():
-            gap = 1 + sum(len(file.unsynced) for file in files) // _CHEAP
+            gap = 1 + sum(len(file.unsynced) for file in files) // _CHEAP + len(files) // _IDLE
             is_busy = pattern and any(change.inode in files for change in near)
             is_due = not near or (pattern and synced in files)
             gaps[pattern] = (1, 1) if is_due else (gap, gap if is_busy else gap * _IDLE)
@@ -212,7 +212,7 @@ class Recording:
         start = next((index for index in range(position, 0, -1) if log[index - 1].after), 0)
         last = (log[start - 1].after if start else None) or self._start
         self._restore(last)
-        size, sizes = 0, {}
+        size, sizes = 0, dict[Inode, int]()
         for change in log[start:position]:
             self._repeat(change)
             inode = change.inode

@@ -26,7 +26,7 @@ from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.inode import RESIZE, Inode, Step
 
 ROOT = 1
-MAX_UNSYNCED = 1 << 14
+MAX_UNSYNCED, MAX_JOURNAL = 1 << 14, 512
 """With more unsynced steps of a file, or changes of names, the older half becomes durable."""
 
 
@@ -188,8 +188,8 @@ class Tree:
                 folder.changed_ns = change.wall_ns
             if change.entries:
                 self.journal.append(change)
-            if len(self.journal) > MAX_UNSYNCED:
-                self.settle(self.journal[MAX_UNSYNCED // 2].moment)
+            if len(self.journal) > MAX_JOURNAL:
+                self.settle(self.journal[MAX_JOURNAL // 2].moment)
             if len(inode.unsynced) > MAX_UNSYNCED:
                 self.settle(inode.unsynced[-MAX_UNSYNCED // 2].moment)
 

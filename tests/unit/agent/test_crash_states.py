@@ -6,6 +6,7 @@ import gc
 import random
 import stat
 from contextlib import suppress
+from typing import Any
 
 import pytest
 from hypothesis import given, settings
@@ -36,7 +37,7 @@ def files_of(tree):
 
 def outcomes(disk, name, spared=()):
     """Each content that a file can have after a crash now, with the first kind that leaves it."""
-    end, kinds = len(disk.recording.save_log("log", 0)[0]), {}
+    end, kinds = len(disk.recording.save_log("log", 0)[0]), dict[bytes, str]()
     for state in disk.recording.crash_states("log", end, end):
         disk.recording.return_to("log", state, spared)
         file = disk.tree.files().get(name)
@@ -47,7 +48,7 @@ def outcomes(disk, name, spared=()):
 def random_log(rng):
     """Returns a disk, and for each position what each inode has held since its last sync."""
     disk, tree, file = recorded(a=b"o" * 5000)
-    history = [{file: [b"o" * 5000], tree.root: [{"a": file}]}]
+    history: list[Any] = [{file: [b"o" * 5000], tree.root: [{"a": file}]}]
     for verb in rng.choices(VERBS, k=14):
         versions = {inode: [*held] for inode, held in history[-1].items()}
         inodes = [tree.root, *(inode for _, inode in tree.root.walk())]
@@ -120,7 +121,7 @@ def test_a_list_has_each_loss_once_and_at_its_last_position(seed):
         folders = [inode for _, inode in disk.tree.root.walk() if inode.entries]
         return files_of(disk.tree), *folders
 
-    last = {}
+    last: dict[object, Any] = {}
     for state in disk.recording.crash_states("log", 0, len(history)):
         if state[1] != "cut write":
             files = left(state)
@@ -133,6 +134,11 @@ def test_a_list_has_each_loss_once_and_at_its_last_position(seed):
 
 def test_the_agent_knows_the_kinds_in_their_order():
     assert (states.KILL, states.CUT_WRITE, *states.POWER_KINDS) == tuple(ASSUMPTIONS)
+
+
+def test_temporary_names_have_one_pattern():
+    names = ["a/.tmpXk3bQz", "tmpk_2x9wqz.json", "db.qZ7xKp", "pg_stat_tmp/db.sqlite", "tmp/db"]
+    assert [*map(states.pattern_of, names)] == ["a/.tmp*", "tmp*.json", "db.*", *names[3:]]
 
 
 def test_each_subset_of_few_pages_can_be_lost():
