@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.agent.disk.tree import Inode
+from harness.agent.disk.inode import Inode
 from harness.agent.machines import socket_inodes
 
 

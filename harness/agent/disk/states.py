@@ -20,8 +20,8 @@ from harness.agent.disk.tree import Change, Tree
 
 KILL, CUT_WRITE, UNSYNCED, NAMES = "kill", "cut write", "unsynced", "names"
 POWER_KINDS = UNSYNCED, NAMES, "tail", "zeros", "reordered", "torn"
-WORST = 0.6
-"""The probability that a random power loss keeps nothing that was not synced."""
+WORST = 0.7
+"""The probability that a random power loss keeps no unsynced data, and all names or none."""
 _FEW = 4
 _MANY = 16
 _Item = TypeVar("_Item")
@@ -131,7 +131,7 @@ def draw(tree: Tree, rng: random.Random, file: Inode | None = None) -> Loss:
         return rng.choice([*losses] or [Loss([file], 0, 0)])
     pattern = rng.choice([*(name_losses(tree) if kind == NAMES else files_at_risk(tree))])
     variants = losses_of(tree, kind, rng.choice(("", pattern)))
-    return rng.choice(variants or losses_of(tree, UNSYNCED, "")[:1])
+    return rng.choice(variants or losses_of(tree, UNSYNCED, "")[:2])
 
 
 def digest(inode: Inode, names: Sequence[tuple[Inode, str]], left: Remains | None = None) -> int:

@@ -67,7 +67,8 @@ def test_points_have_no_hexadecimal_numbers():
     assert stalls.at == "sync data.db, after write log.*"
 
 
-def test_a_loss_names_its_files():
+def test_a_loss_names_its_files(monkeypatch):
+    monkeypatch.setattr(random.Random, "choice", lambda _, losses: losses[0])
     disk = NodeDisk(random.Random(1))
     log = create(tree := disk.tree, "log")
     disk.settle_all()
