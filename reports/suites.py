@@ -12,6 +12,7 @@ from pathlib import Path
 
 from harness.core.findings import finding
 from harness.core.outcome import RunOutcome
+from harness.core.points import searches_states
 from harness.reports.annotations import inline
 from harness.reports.junit import add_case, document
 from harness.reports.model import ISSUE_FILE
@@ -19,6 +20,7 @@ from harness.reports.words import (
     clean,
     count,
     counted,
+    folder_command,
     outcome,
     outcome_style,
     outcomes,
@@ -198,10 +200,17 @@ def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
     ]
     for name, example in examples(failure):
         report = example.folder and path_words(out / example.folder / "report.html")
-        rows += [(name, spec_command(example.spec)), ("", report)]
+        rows += [(name, repeat_command(example, out)), ("", report)]
     if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
         rows.append(("to file", path_words(issue)))
     yield from (f"  {name:<8} {text}" for name, text in rows if text)
+
+
+def repeat_command(example: Example, out: Path) -> str:
+    """The command that shows a failure again. A new search may try other states first."""
+    if example.folder and searches_states(example.spec):
+        return folder_command("replay", out / example.folder)
+    return spec_command(example.spec)
 
 
 def examples(failure: Failure) -> list[tuple[str, Example]]:

@@ -15,7 +15,7 @@ from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports import index, suites
 from harness.store.results import Results
-from harness.suites.campaign import Combination, RunSummary, Suite
+from harness.suites.campaign import Combination, Example, RunSummary, Suite
 from harness.suites.novelty import Tested
 
 SET, REGISTER = (RunSpec(target="shop", workload=it) for it in ("set", "register"))
@@ -132,3 +132,12 @@ def test_junit_has_times_and_no_inconclusive_run_passes(
         "shop counter partition": ("0.000", ["error"]),
         "shop counter partition (inconclusive runs)": ("5.000", [tag]),
     }
+
+
+def test_the_finding_of_a_search_is_repeated_from_its_folder() -> None:
+    def command(nodes: int) -> str:
+        spec = RunSpec(nemeses=("crash:every",), nodes=nodes, runtime="netns")
+        return suites.repeat_command(Example(spec, "", "a/findings/2"), Path("runs"))
+
+    assert command(1) == "harness replay runs/a/findings/2"
+    assert command(3).startswith("harness run ")
