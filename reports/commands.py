@@ -6,11 +6,12 @@ import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.core.crash_findings import START_FILE
 from harness.core.outcome import RunOutcome
 from harness.core.plan import VM, RunSpec
 from harness.core.run import RunRecord
 from harness.privacy.public import has_secret
-from harness.reports.words import clean, folder_command, run_command
+from harness.reports.words import clean, folder_command, path_words, run_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     """
     found = _offered(record)
     plan = record.plan
-    wanted = ["seeds", "more", "shrink", "again", "check"]
+    wanted = ["crash", "seeds", "more", "shrink", "again", "check"]
     if plan is not None and plan.shrunk_from:
         wanted = ["explain", "again"]
     elif plan is not None and plan.simulated and not has_cause:
@@ -75,11 +76,18 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             )
             words = "Sends more requests over a longer time."
             found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
+    if record.crash:
+        words = "Starts the server on the stored files, and checks its answers."
+        found.pop("replay", None)
+        found["crash"] = Command("Repeat this crash", folder_command("replay", folder), words)
+        if (script := folder / START_FILE).is_file():
+            command = clean(shlex.join(("sh", path_words(script))))
+            found["start"] = Command("Start on its data", command, "Only starts the server.")
     if record.history.operations:
         found["check"] = _check_again(record, folder)
         # The other commands know only the promise and the model of the stored run.
         as_stored = plan == record.plan and "--model" not in record.check_options
-        if outcome is RunOutcome.BROKEN and plan is not None and as_stored:
+        if outcome is RunOutcome.BROKEN and plan and as_stored and not plan.searches_crashes:
             words = "Finds the fewest faults and calls that still fail."
             smaller = folder_command("shrink", folder)
             found["shrink"] = Command("Make it smaller", smaller, words)

@@ -14,7 +14,7 @@ from harness.core.run import RunRecord
 from harness.core.user_code import TRACEBACK
 from harness.core.verdict import IDLE, Verdict
 from harness.privacy.public import public, redactor_for
-from harness.reports import sequence
+from harness.reports import crashes, sequence
 from harness.reports.counterexample import Counterexample
 from harness.reports.isolation import Proof
 from harness.reports.model import ISSUE_FILE, Report, fault_summary, report_path
@@ -91,6 +91,10 @@ def _details(report: Report, path: Path | None) -> tuple[str, ...]:
     out += record.extras.attempt("text of the sequence", lambda: sequence.lines(report.anomaly), [])
     if report.proof is not None:
         out += ["", *_proof(report.proof)]
+    out += crashes.lines(record)
+    for further in crashes.further_findings(record):
+        out += ["", *_wrapped(f"Also found: {further['cause']}. {shorten(further['sentence'])}")]
+        out.append(f"    {clean(path_words(record.folder / further['folder']))}")
     out += ["", *_logs(report), *_traceback(report)]
     injected = f" {': '.join(filter(None, fault_summary(record)))}." if record.plan else ""
     out += _wrapped(f"{report.counts.words()}.{injected}")

@@ -20,7 +20,18 @@ from harness.core.isolation import describe_level
 from harness.core.operations import Operation
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
-from harness.reports import cycle, embedded, final, issue, lanes, logs, overview, timeline, words
+from harness.reports import (
+    crashes,
+    cycle,
+    embedded,
+    final,
+    issue,
+    lanes,
+    logs,
+    overview,
+    timeline,
+    words,
+)
 from harness.reports.counterexample import decisive, segment_words
 from harness.reports.figures import OUTCOMES, Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
@@ -95,6 +106,7 @@ def _pictures(report: Report, found: Figures, inside: Anomaly | None) -> dict[st
 
     return {
         "picture": drawn and of("counterexample", lambda: timeline.draw(drawn, "ce")),
+        "crashes": crashes,
         "sequence": of("sequence", lambda: grid(report.anomaly)),
         "picture_beside": drawn
         and drawn.context

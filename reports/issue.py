@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.analysis.crash_log import quoted
+from harness.core.crash_findings import DATA_FILE
 from harness.core.effects import Effect
 from harness.core.findings import finding
 from harness.core.plan import FLAGS, VM, Plan
@@ -16,7 +17,7 @@ from harness.core.settings import HIDDEN
 from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SHRUNK, SUITE, Setup, Source
 from harness.core.units import SECOND
 from harness.core.verdict import REMARK, Anomaly
-from harness.reports import log_excerpt, markdown, sequence, steps
+from harness.reports import crashes, log_excerpt, markdown, sequence, steps
 from harness.reports.model import Report
 from harness.reports.words import counted, folder_command, instant, run_command, shorten
 
@@ -180,6 +181,9 @@ class _Issue:
         faults = steps.faults(self.record)
         yield f"{words}. {'The faults were:' if faults else 'No fault was injected.'}"
         yield self._block(_cut(faults))
+        if operations := crashes.lines(self.record):
+            yield "The last file operations, the oldest first:"
+            yield self._block(operations[1:])
         if any(it.nodes_with(Effect.POWER_LOST) for it in self.record.faults):
             yield "A power loss is simulated: it kills the server, and can undo unsynced changes."
         yield self._list(self._remarks()[:MOST_REMARKS])
@@ -210,6 +214,8 @@ class _Issue:
         yield self._list(counts)
         if self.plan.simulated or self.plan.runtime == VM:
             yield "This run is deterministic, so every replay has the violation."
+        elif self.record.crash:
+            yield f"It needs the crash above. {markdown.code(DATA_FILE)} has the files after it."
         elif not counts or {*self.record.repeats.counts} == {SUITE}:
             yield "This can overstate the rate." if counts else "This is unknown."
 
@@ -228,7 +234,7 @@ class _Issue:
                 "This makes a similar run. `harness replay bug.zip` repeats this one exactly. "
                 f"That file comes from {command}, and contains the servers with all their secrets."
             )
-        elif not self.plan.follows:
+        elif self.record.crash or not self.plan.follows:
             command = markdown.code(folder_command("replay", self.folder))
             yield f"This makes a similar run. The same faults and calls need the folder: {command}."
 

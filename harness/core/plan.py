@@ -436,6 +436,7 @@ class Plan:
         adapts: whether faults wait for the system's failovers, so that they may last longer and
             begin later than planned.
         simulated: whether the runtime simulates the nodes and the time.
+        searches_crashes: whether the run tries the crash states of a recording, without a schedule.
     """
 
     spec: RunSpec
@@ -450,6 +451,7 @@ class Plan:
     promise: str = ""
     adapts: bool = False
     simulated: bool = False
+    searches_crashes: bool = False
 
     def __post_init__(self) -> None:
         if self.runtime == "sim":  # Plans of older versions have only the runtime's name.

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.core.causes import Cause
+from harness.core.crash_findings import CrashFinding
 from harness.core.explanation import Explanation
 from harness.core.extras import NOT_SHOWN, Extras
 from harness.core.faults import FaultRecord
@@ -169,6 +170,7 @@ class RunRecord:
         setup: the files and versions that were tested. None if they were not recorded.
         secrets: the secrets of the set-up that the logs or the history repeat.
         repeats: what later runs have shown about the violation.
+        crash: the crashes that the violation needs, if a search of crash states has found it.
     """
 
     folder: Path
@@ -201,6 +203,7 @@ class RunRecord:
     setup: Setup | None = field(default=None, kw_only=True, repr=False)
     secrets: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
+    crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
 
     @property
     def extras(self) -> Extras:

@@ -80,6 +80,7 @@ STORED = {
     "rehearsal.json": StoredFormat(),
     "setup.json": StoredFormat(),
     "repeats.json": StoredFormat(),
+    "crash.json": StoredFormat(),
     "vm.json": StoredFormat(),
     "verdict.json": StoredFormat(),
     "explanation.json": StoredFormat(),

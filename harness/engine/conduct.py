@@ -36,6 +36,7 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.reference_counts import NO_SAMPLES
+from harness.core.run import RunRecord
 from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import shielded, task_group
 from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
@@ -109,6 +110,10 @@ class PreparedRun:
     """Returns the run that takes over the started servers. So seeds can share a set-up."""
     visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
     """How often the earlier runs of a suite have visited each fault point, by its name."""
+    jobs: int = field(default=1, kw_only=True)
+    """How many nodes search crash states side by side."""
+    replays: RunRecord | None = field(default=None, kw_only=True)
+    """A finding of such a search, which is repeated in the place of a new search."""
 
     @property
     def checkers(self) -> tuple[str, ...]:
@@ -229,23 +234,7 @@ async def conduct(
     recording = recording if recording is not None else Recording()
     journal = Journal(*subscribers)
     journal.phase("set-up")
-    request = Provision(
-        run_id,
-        plan.nodes,
-        folder,
-        plan.spec.firewall,
-        target,
-        plan.spec.seed,
-        disks=not NEEDS_DISKS.isdisjoint(_capabilities(run)),
-        say=journal.note,
-        capabilities=frozenset(_capabilities(run)),
-    )
-    async with (
-        run.runtime.provision(request) as cluster,
-        in_control(cluster),
-        releasing(cluster, target),
-        AsyncExitStack() as held,
-    ):
+    async with provisioned(run, folder, run_id, journal) as cluster, AsyncExitStack() as held:
         await start(
             cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled
         )
@@ -319,6 +308,32 @@ async def conduct(
             journal.phase("tear-down")
             await stop_servers(cluster, target, style.stop_s)
     return recording
+
+
+@asynccontextmanager
+async def provisioned(
+    run: PreparedRun, folder: Path, run_id: str, journal: Journal
+) -> AsyncIterator[Cluster]:
+    """Provides the nodes of a run. Their servers are not started yet."""
+    plan, target = run.plan, run.target
+    request = Provision(
+        run_id,
+        plan.nodes,
+        folder,
+        plan.spec.firewall,
+        target,
+        plan.spec.seed,
+        disks=not NEEDS_DISKS.isdisjoint(_capabilities(run)),
+        say=journal.note,
+        capabilities=frozenset(_capabilities(run)),
+        fixed_homes=plan.searches_crashes,
+    )
+    async with (
+        run.runtime.provision(request) as cluster,
+        in_control(cluster),
+        releasing(cluster, target),
+    ):
+        yield cluster
 
 
 async def _can_be_read(injector: Injector, liveness: CheckResult, style: Style) -> bool:

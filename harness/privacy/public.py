@@ -56,7 +56,7 @@ def public_record(record: RunRecord) -> RunRecord:
         return record
     redactor = redactor_for(record.plan.spec, record.secrets)
     # The logs come first, because they may name a password that the server has generated.
-    names = ("logs", "ending", "results", "faults", "settings", "explanation", "repeats")
+    names = ("logs", "ending", "results", "faults", "settings", "explanation", "repeats", "crash")
     parts = {name: public(getattr(record, name), redactor) for name in names}
     public_error = cache(redactor.output)
     operations = [

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
@@ -19,7 +19,15 @@ from harness import reports
 from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
 from harness.core.errors import UsageError
-from harness.core.events import Checked, PhaseBegan, RunEnded, RunStarted, Subscriber
+from harness.core.events import (
+    Checked,
+    Noted,
+    PhaseBegan,
+    RunEnded,
+    RunEvent,
+    RunStarted,
+    Subscriber,
+)
 from harness.core.plan import VM
 from harness.core.protocols import Limits
 from harness.core.run import RunRecord
@@ -29,6 +37,7 @@ from harness.core.traits import WorkloadTraits
 from harness.core.user_code import blamed, save_details
 from harness.core.verdict import CheckResult, Verdict
 from harness.engine import PreparedRun, Recording, conduct
+from harness.engine.journal import Journal
 from harness.engine.overload import unless_unfinished
 from harness.reports.console import Console
 from harness.reports.words import folder_command
@@ -116,7 +125,11 @@ def run_quietly(
             conducted = conduct_in_vm(run, folder, observer, stop)
         else:
             with Alarm() as alarm:
-                conducted = _conduct(run, folder, (setup, observer), Interruptible(alarm, stop))
+                conducted = (_search if plan.searches_crashes else _conduct)(
+                    run, folder, setup, observer, Interruptible(alarm, stop)
+                )
+                save_rehearsal(folder.path, conducted.rehearsal)
+                folder.finish(conducted.duration_ns)
                 tidy_homes(folder.nodes)
         limits = Limits()
         if isinstance(stop, Deadline):
@@ -161,7 +174,9 @@ def completed(record: RunRecord) -> RunRecord:
 def _with_played_scripts(
     run: PreparedRun, record: RunRecord, stop: threading.Event | None = None
 ) -> RunRecord:
-    if not any(it.transactions for result in record.results for it in result.anomalies):
+    if record.crash or not any(
+        it.transactions for result in record.results for it in result.anomalies
+    ):
         return record
     from harness.runs.judge.play_scripts import (
         with_played_scripts,  # Most runs start sooner without it.
@@ -171,7 +186,11 @@ def _with_played_scripts(
 
 
 def _conduct(
-    prepared: PreparedRun, folder: RunFolder, observers: Sequence[Subscriber], loop: Interruptible
+    prepared: PreparedRun,
+    folder: RunFolder,
+    setup: SetupRecorder,
+    observer: Subscriber,
+    loop: Interruptible,
 ) -> Recording:
     """Runs the engine, and returns what it recorded."""
     done = Recording()
@@ -179,9 +198,51 @@ def _conduct(
     async def run() -> None:
         watch = live_checker(prepared, folder.path / HISTORY)
         inline = [watch] if isinstance(watch, InlineLiveChecker) else []
-        subscribers: tuple[Subscriber, ...] = (folder, *inline, *observers)
+        subscribers: tuple[Subscriber, ...] = (folder, *inline, setup, observer)
         await conduct(prepared, folder.nodes, secrets.token_hex(4), subscribers, done, watch)
 
+    _in_loop(run, prepared, folder, done, loop)
+    return done
+
+
+def _search(
+    run: PreparedRun,
+    folder: RunFolder,
+    setup: SetupRecorder,
+    observer: Subscriber,
+    loop: Interruptible,
+) -> Recording:
+    """Searches crash states, and stores the findings, even after an interruption."""
+    from harness.runs.crashes.results import store  # Other runs start sooner without them.
+    from harness.runs.crashes.runner import Runner
+
+    def judge(further: RunFolder, recorded: Recording) -> RunRecord:
+        application = WorkloadTraits.of(run.workload).application
+        record = _judge(run.checkers, further, recorded, lambda _: None, application, Limits())
+        record = with_cause(setup.at(further.path).added_to(record), store=True)
+        reports.write_if_possible(record)
+        return record
+
+    def keep_notes(event: RunEvent) -> None:
+        if isinstance(event, Noted):
+            folder(event)
+
+    done = Recording()
+    runner = Runner(run, folder.nodes, Journal(keep_notes, setup, observer), (0, run.jobs))
+    _in_loop(runner.conduct, run, folder, done, loop)
+    if runner.search:
+        store(runner, folder, done, judge)
+    return done
+
+
+def _in_loop(
+    run: Callable[[], Awaitable[None]],
+    prepared: PreparedRun,
+    folder: RunFolder,
+    done: Recording,
+    loop: Interruptible,
+) -> None:
+    """Runs a coroutine, and notes in ``done`` what has ended it early."""
     runtime = prepared.runtime
     try:
         with reporting_full_disk(folder.path):
@@ -192,9 +253,6 @@ def _conduct(
         done.error = blamed(error)
         save_details(done.error, folder.path)
     done.interrupted = loop.interrupted
-    save_rehearsal(folder.path, done.rehearsal)
-    folder.finish(done.duration_ns)
-    return done
 
 
 def _judge(

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from harness.core.crash_findings import CRASH_FILE, CrashFinding
 from harness.core.errors import HarnessError, UsageError
 from harness.core.explanation import Explanation
 from harness.core.faults import Effect, FaultRecord
@@ -119,6 +120,7 @@ def load_run(folder: Path) -> RunRecord:
         origin_ns=origin_ns,
         settings=meta.settings,
         setup=setup,
+        crash=_read(folder / CRASH_FILE, CrashFinding),
         secrets=tuple(read_echoes(folder, setup)) if setup else (),
         repeats=_read(folder / REPEATS, Repeats) or Repeats(),
         transcripts=partial(load_transcripts, folder) if (folder / STATEMENTS).exists() else None,

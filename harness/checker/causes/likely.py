@@ -31,6 +31,9 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
     if anomaly is None:
         worst = gravest(record.results)
         return likely_cause(record, worst[1]) if worst else Cause()
+    if crash := record.crash:
+        sentences = (incident.sentence for incident in crash.incidents)
+        return Cause(crash.cause, evidence=(f"{crash.cause}.", *sentences, *crash.advice))
     return (
         weaker_than_promised(record, anomaly)
         or _first_breach(record, anomaly)

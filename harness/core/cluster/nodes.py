@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
@@ -48,6 +49,7 @@ class Provision:
         say: is called with a message for each automatic choice and each slow step, in the loop's
             thread.
         capabilities: what the run's faults need, such as ``partition``. None means anything.
+        fixed_homes: whether the servers must see the same paths in every run.
     """
 
     run_id: str
@@ -59,6 +61,7 @@ class Provision:
     disks: bool = False
     say: Callable[[str], None] = _silently
     capabilities: frozenset[str] | None = None
+    fixed_homes: bool = False
 
 
 class Cluster(Protocol):
@@ -173,13 +176,18 @@ class HasImages(Protocol):
         """Removes these images unless they are in use. Describes those that it removed."""
 
 
+_TAIL_BYTES = 1 << 16
+
+
 def last_lines(cluster: Cluster, node: str, count: int = 5) -> list[str]:
     """The last lines of a node's log.
 
     Leaves out the lines of ``^`` and ``~`` with which Python underlines code in a traceback.
     """
     try:
-        log = (cluster.home(node) / "log.txt").read_text(errors="replace")
+        with (cluster.home(node) / "log.txt").open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - _TAIL_BYTES))
+            log = file.read().decode(errors="replace")
     except OSError:
         return []
     return [line.strip() for line in log.splitlines() if line.strip(" ^~")][-count:]

@@ -72,6 +72,8 @@ def adequacy(record: RunRecord) -> Adequacy:
         F1.ok, F1.failed, F1.unknown: operations that began during fault F1, by their outcome.
     """
     figures = _figures(record)
+    if record.plan and record.plan.searches_crashes:
+        return Adequacy((), figures)  # The search says itself whether it has tried enough.
     if record.noticed is not None and record.noticed.stopped:
         # The live check ended the run because of a violation, so enough was tested.
         return Adequacy((), figures)

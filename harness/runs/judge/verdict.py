@@ -16,6 +16,7 @@ from harness.checker.checks.queues import HIDDEN, hidden_words
 from harness.checker.explain.headline import headline
 from harness.core.application import INVARIANTS, MODEL
 from harness.core.columns import samples
+from harness.core.crash_findings import CRASH_STATES
 from harness.core.errors import HarnessError, named_in
 from harness.core.faults import FaultRecord
 from harness.core.isolation import ISOLATION_LEVELS
@@ -97,6 +98,9 @@ def _outcome(
     if record.noticed and any(it.checker in (INVARIANTS, MODEL) for it in results):
         words = "An invariant or the model judged an answer differently during and after the load."
         return Ending.of(RunOutcome.UNDECIDED, words, found)
+    for search in (result for result in results if result.checker == CRASH_STATES):
+        words = f"{name} kept every promise that was checked. The search {search.reason}"
+        return Ending.of(RunOutcome.PASSED, words, found)
     words = _tested(name, found)
     for kind, visits in visits_of(record.faults).items():
         words += f" The faults hit {len(+visits):,} of {counted(len(visits), kind)}."

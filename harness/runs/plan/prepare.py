@@ -8,9 +8,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import cast
 
+from harness.checker.checks.registry import TRACED
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.plan import Plan, RunSpec
+from harness.core.points import searches_states
 from harness.core.protocols import Client, Nemesis, Workload
 from harness.core.rng import derive
 from harness.core.run import RunRecord
@@ -140,10 +142,11 @@ def _plan(
     system: System, spec: RunSpec, workload: Workload, nemeses: Mapping[str, Nemesis]
 ) -> Plan:
     _check_spelling(system, workload, nemeses)
-    schedule = make_schedule(spec, nemeses, system.refusal)
+    searches = searches_states(replace(spec, runtime=system.runtime.name))
+    schedule = () if searches else make_schedule(spec, nemeses, system.refusal)
     is_all = "all" in system.spec.asked_nemeses
     system.require_functions(workload)
-    checkers = system.checks(workload)
+    checkers = tuple(name for name in system.checks(workload) if not (searches and name in TRACED))
     return Plan(
         spec=spec,
         runtime=system.runtime.name,
@@ -155,6 +158,7 @@ def _plan(
         promise=system.promise,
         adapts=(spec.intensity != "brutal" or bool(spec.optional)) and not system.simulated,
         simulated=system.simulated,
+        searches_crashes=searches,
     )
 
 
@@ -196,6 +200,11 @@ def plan_of(record: RunRecord, *, yes: bool = False) -> Plan:
     """
     if record.plan is None:
         raise UsageError(f"{record.folder}: The run has no plan.json, so it cannot be repeated.")
+    if record.plan.searches_crashes:
+        raise UsageError(
+            f"{record.folder}: The search has already reduced its findings to the mildest crash. "
+            "Read its report, or use harness replay."
+        )
     if not record.history.operations:
         raise UsageError(
             f"{record.folder}: The run has no operations. Repeat it with its command instead."

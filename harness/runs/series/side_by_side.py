@@ -16,8 +16,9 @@ from harness.runs.plan.system import System
 from harness.runs.series.driver import POLL_S, Executor
 from harness.runs.series.headroom import Headroom
 from harness.runs.series.job import Job
-from harness.runs.series.sharing import shared_by_options, written_outside
-from harness.runs.series.worker_pool import InProcess, Started, Workers, result_of
+from harness.runs.series.worker_pool import InProcess, Started
+from harness.runs.sharing import shared_by_options, written_outside
+from harness.runs.workers import Workers, result_of
 from harness.suites.campaign import RunSummary
 
 MOST_PER_CORE = 4

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import time
 from contextlib import suppress
+from copy import copy
 from dataclasses import replace
 from pathlib import Path
 
@@ -39,6 +40,12 @@ class SetupRecorder:
             self._wall_ns = time.time_ns() - time.monotonic_ns() + event.origin_ns
             log = self._folder / NODES / self._plan.nodes[0] / LOG
             self._processes = [*packages.writers_of(log)]
+
+    def at(self, folder: Path) -> SetupRecorder:
+        """The same set-up, for a further finding of the run."""
+        other = copy(self)
+        other._folder = folder
+        return other
 
     def added_to(self, record: RunRecord) -> RunRecord:
         """Stores the set-up, and returns the record with it. Its verdict loses all secrets."""

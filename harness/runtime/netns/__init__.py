@@ -188,10 +188,10 @@ async def _build(
 
 
 def _needs_second_path(request: Provision) -> bool:
-    """Whether a server that drops root could not reach its home, because a parent is private."""
+    """Whether the path must be fixed, or a server that drops root could not reach its home."""
     may_drop_root = not os.geteuid() and bool(programs_of(request.target))
     is_open = all(parent.stat().st_mode & stat.S_IXOTH for parent in request.folder.parents)
-    return may_drop_root and not is_open and HOMES.parent.is_dir()
+    return (request.fixed_homes or (may_drop_root and not is_open)) and HOMES.parent.is_dir()
 
 
 def _make_homes(request: Provision) -> None:

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
+from harness.runs import sharing
 from harness.runs.plan.options import spec_from
-from harness.runs.series import sharing
 from harness.runtime.docker import compose
 
 

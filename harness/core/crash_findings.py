@@ -1,0 +1,62 @@
+"""What the search of crash states stores about a finding (docs/crashes.md)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from harness.core.operations import Complete, Invoke
+
+CRASH_STATES = "crash-states"
+"""The name of the check whose result sums up a search."""
+CRASH_FILE, DATA_FILE, START_FILE = "crash.json", "data.tar.gz", "start-server.sh"
+
+
+@dataclass(frozen=True, slots=True)
+class DiskError:
+    """The arguments of :meth:`harness.core.crash_states.RecordsFiles.fail`, and its step."""
+
+    name: str
+    skip: int
+    how: str
+    step: int
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A file operation in the picture of a crash. Without a path, it is another event."""
+
+    words: str
+    path: str = ""
+    fate: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Incident:
+    """A crash or a disk error that a finding needs, with the events around it."""
+
+    sentence: str
+    lines: tuple[Line, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CrashFinding:
+    """Why a run failed, and how to repeat the server's last life.
+
+    Attributes:
+        cause: a text that is the same for all states with this cause, also in other runs.
+        advice: sentences about the assumption and the missing sync.
+        calls, ends: the history up to the crash that left the files of :data:`DATA_FILE`.
+        steps, error: what the harness did from then on.
+        is_set_up: whether the server had ever served by then.
+        seed: that of the calls. Each core searches with its own seed.
+    """
+
+    cause: str
+    incidents: tuple[Incident, ...]
+    advice: tuple[str, ...]
+    calls: tuple[Invoke, ...]
+    ends: tuple[Complete, ...]
+    steps: tuple[str, ...]
+    error: DiskError | None = None
+    is_set_up: bool = True
+    seed: int = 0

@@ -1,0 +1,148 @@
+"""Lists the cases of a recording, and chooses the next one."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from random import Random
+from typing import NamedTuple
+from zlib import crc32
+
+from harness.agent.disk.points import priority
+from harness.core.crash_findings import DiskError
+from harness.core.crash_states import UNSYNCED, CrashState
+from harness.runs.crashes.timeline import (
+    END,
+    LISTEN,
+    READ,
+    START,
+    STOP,
+    TOGETHER,
+    WRITE,
+    Life,
+    Timeline,
+)
+
+ERRORS = {
+    "write": ("io-error", "short-then-full", "short", "full"),
+    **dict.fromkeys(("sync", "rename", "remove", "truncate"), ("io-error",)),
+    **dict.fromkeys(("create", "link", "allocate"), ("full",)),
+}
+"""How each kind of operation can fail."""
+LAST_LIFE = Life(CrashState(END, UNSYNCED), (START, READ))
+"""The mistakes of a recovery often show only after the next crash."""
+
+
+class Case(NamedTuple):
+    """Lives that follow a crash of ``base``, which is a life of the recording."""
+
+    base: Timeline
+    lives: tuple[Life, ...]
+
+
+class Group(NamedTuple):
+    """What similar cases have in common. ``kind`` is that of a crash state or of an error."""
+
+    point: str
+    kind: str
+    file: str
+
+
+def recorded_lives(rng: Random, actions: Sequence[str], least: int) -> list[tuple[str, ...]]:
+    """The steps of the recording. Its first life has started already, and each ends with a kill.
+
+    Most calls come one at a time, so that each answer is known before the next file operation.
+    One recovery is followed by a shutdown without a call, because servers put off parts of it.
+    """
+
+    def writes() -> list[str]:
+        return [WRITE] * (rng.randint(2, 4) + least // 5)
+
+    return [
+        (*writes(), *actions, *writes(), TOGETHER, *actions, WRITE, READ, STOP),
+        (START, *writes(), *actions, *writes(), READ),
+        (LISTEN, STOP),
+        (START, READ, *writes(), READ),
+    ]
+
+
+def after_crash(rng: Random, state: CrashState) -> tuple[Life, Life]:
+    """The lives that test a state."""
+    return Life(state, (START, READ, *[WRITE] * rng.randint(1, 2))), LAST_LIFE
+
+
+def with_errors(rng: Random, recorded: Timeline, first: int) -> Iterator[tuple[Group, Case]]:
+    """Cases that repeat a life of the recording, and fail one operation from ``first`` on."""
+    steps, seen = tuple(step for _, step in recorded.steps), Counter[tuple[int, str]]()
+    starts = CrashState(first), CrashState(recorded.ready_position())
+    for position, change in enumerate(recorded.files[first:], first):
+        if change.is_mapped:
+            continue
+        point, step = recorded.point(position), recorded.step_at(position)
+        state = recorded.life.state if recorded.parent else starts[step > 0]
+        # A later compaction or shutdown can hide the harm of an error, but can also cause it.
+        short = steps if steps[step] in (LISTEN, STOP) else (*steps[: step + 1], WRITE, WRITE)
+        endings = short, short, steps
+        for how in ERRORS.get(change.verb, ()):
+            error = DiskError(change.name, seen[step, change.name], how, step)
+            lives = Life(state, rng.choice(endings), error), *after_crash(rng, LAST_LIFE.state)
+            yield Group(point, how, ""), Case(recorded.parent or recorded, lives)
+        seen[step, change.name] += 1
+
+
+class Queue:
+    """The cases that were not tried yet.
+
+    Each group gets one turn before any gets a second one. Searches that run side by side begin
+    with different groups.
+
+    Attributes:
+        visits: the number of cases that were taken at each point.
+    """
+
+    def __init__(self, rng: Random, earlier: Mapping[str, int], share: tuple[int, int]) -> None:
+        self.visits: Counter[str] = Counter()
+        self._rng, self._earlier, self._share = rng, earlier, share
+        self._cases: dict[Group, list[Case]] = {}
+        self._turns: dict[Group, float] = {}
+        self._sizes: Counter[Group] = Counter()
+
+    def __len__(self) -> int:
+        return sum(map(len, self._cases.values()))
+
+    def __contains__(self, group: Group) -> bool:
+        return group in self._turns
+
+    def add(self, cases: Iterable[tuple[Group, Case]]) -> None:
+        own, searches = self._share
+        for group, case in cases:
+            self._cases.setdefault(group, []).append(case)
+            self._sizes[group] += 1
+            self.visits[group.point] += 0
+            if group not in self._turns:
+                self._turns[group] = 0 if crc32(ascii(group).encode()) % searches == own else 0.5
+
+    def take(self) -> tuple[Group, Case]:
+        """The next case. A group's first one is its latest, because that has most data to lose."""
+
+        def order(group: Group) -> tuple[float, tuple[int, int]]:
+            visits = self.visits[group.point] + self._earlier.get(group.point, 0)
+            return self._turns[group], priority(visits, self._sizes[group])
+
+        cases = self._cases[group := min(self._cases, key=order)]
+        case = cases.pop(-1 if self._turns[group] < 1 else self._rng.randrange(len(cases)))
+        if not cases:
+            del self._cases[group]
+        self._turns[group] += 1
+        self.visits[group.point] += 1
+        return group, case
+
+    def postpone(self, group: Group) -> None:
+        """Lets all other groups go first."""
+        self._turns[group] += len(self)
+
+    def remove(self, is_useless: Callable[[Group, Case], bool]) -> None:
+        for group, cases in [*self._cases.items()]:
+            cases[:] = [case for case in cases if not is_useless(group, case)]
+            if not cases:
+                del self._cases[group]

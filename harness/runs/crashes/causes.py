@@ -1,0 +1,68 @@
+"""Decides which failed cases are one finding."""
+
+from __future__ import annotations
+
+from harness.agent.disk.points import pattern_of
+from harness.core.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
+from harness.core.findings import finding
+from harness.engine.recovery import LIVENESS
+from harness.runs.crashes.timeline import END, STOP, Timeline
+
+NEVER_SYNCS = "the system never syncs its writes"
+UNFINISHED = "an interrupted first start"
+
+
+def is_orderly(life: Timeline) -> bool:
+    """Whether a life follows a complete shutdown, and nothing was lost."""
+    state, before = life.life.state, life.parent
+    has_ended = before and state.position in (END, len(before.files)) and state.kind == KILL
+    return not before or bool(has_ended and before.steps[-1][1] == STOP)
+
+
+def place(kind: str, pattern: str) -> str:
+    """The files or folders that a state hits, for a sentence."""
+    if kind == NAMES and pattern:
+        return "the data folder" if pattern == "." else f"the folder {pattern}"
+    return pattern or "several files"
+
+
+def signature(last: Timeline) -> object:
+    """Failures with equal signatures have the same cause, so only one is investigated."""
+    assert last.failure
+    result = last.failure.result
+    symptom = pattern_of(result.reason) if result.checker == LIVENESS else result.checker
+    lives = [timeline.life for timeline in last.lineage()]
+    harms = [(life.state.kind, life.state.file, life.error and life.error.name) for life in lives]
+    return (
+        symptom,
+        cause_of(last, syncs=True),
+        *(harm for harm in harms if harm != (KILL, "", None)),
+    )
+
+
+def cause_of(last: Timeline, *, syncs: bool) -> str:
+    """Names what the mildest failing case needs. ``syncs`` is whether the load had any sync."""
+    assert last.failure
+    lives = last.lineage()[1:]
+    if not syncs and any(timeline.life.loses_power for timeline in lives):
+        return NEVER_SYNCS
+    if last.ready_ns is None or (last.ready_ns and last.failure.result.checker == LIVENESS):
+        return UNFINISHED
+    for error in (timeline.life.error for timeline in lives if timeline.life.error):
+        verb, _, pattern = error.name.partition(" ")
+        return f"a failed {verb} of {pattern}"
+    for timeline in lives:
+        _, kind, pattern, _ = timeline.life.state
+        again = "" if timeline is last else ", and a second crash"
+        if kind in (UNSYNCED, NAMES):
+            return f"a missing sync of {place(kind, pattern)}"
+        if kind in (CUT_WRITE, "tail"):
+            return f"an incomplete write to {place(kind, pattern)}{again}"
+        if kind != KILL:
+            return f"a gap in the unsynced data of {place(kind, pattern)}{again}"
+    for timeline in lives:
+        if (before := timeline.parent) and timeline.life.state.position != END:
+            activity = before.activity(before.position_of(timeline.life.state)) or "the load"
+            return f"a kill during {activity}{'' if timeline is last else ', and a second crash'}"
+    kinds = (str(finding(anomaly.kind)) for anomaly in last.failure.result.anomalies)
+    return f"{next(kinds, 'a violation')} {'after a restart' if lives else 'without a fault'}"

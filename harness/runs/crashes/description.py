@@ -1,0 +1,214 @@
+"""Describes the crashes of a timeline: their points, and what the disk kept and lost."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from pathlib import PurePosixPath
+
+from harness.agent.disk.points import pattern_of
+from harness.core.crash_findings import CrashFinding, Incident, Line
+from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, NAMES, UNSYNCED, FileOperation
+from harness.core.effects import Effect, EffectSpan
+from harness.core.faults import FaultRecord, Proof
+from harness.core.operations import Complete, Event, Invoke, Outcome
+from harness.core.steps import only_reads
+from harness.core.verdict import CheckResult
+from harness.reports.words import counted, shorten
+from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, is_orderly, place
+from harness.runs.crashes.lives import Server
+from harness.runs.crashes.timeline import END, Timeline
+
+SHOWN, NAMED = 10, 3
+"""How many of the last operations are drawn, and how many a sentence names."""
+_ERRORS = {
+    "io-error": "failed with EIO",
+    "full": "failed with ENOSPC",
+    "short": "wrote only a part, and reported this",
+    "short-then-full": "wrote only a part, and the next write failed with ENOSPC",
+}
+_OF_FOLDERS = ("create", "rename", "link", "remove")
+
+
+@dataclass(frozen=True, slots=True)
+class Outline:
+    """What a run's folder gets of a timeline. It can be sent to another process.
+
+    Attributes:
+        data: the archive of the files with which the last life began.
+        unsynced: the files and folders whose sync is missing.
+    """
+
+    origin_ns: int
+    ended_ns: int
+    events: Sequence[Event]
+    faults: Sequence[FaultRecord]
+    output: str
+    failure: CheckResult | None
+    crash: CrashFinding | None = None
+    data: bytes = b""
+    unsynced: tuple[str, ...] = ()
+
+
+def outline(last: Timeline) -> Outline:
+    """The events of a timeline, with a fault for each end of the server."""
+    lives = enumerate(pairwise(last.lineage()), 1)
+    faults = [_fault(f"G{number}", before, life) for number, (before, life) in lives]
+    output = "".join(text for _, text in last.output)
+    failure = last.failure.result if last.failure else None
+    return Outline(
+        last.origin_ns, last.ended_ns or last.now(), last.events, faults, output, failure
+    )
+
+
+def _fault(name: str, before: Timeline, life: Timeline) -> FaultRecord:
+    began_ns, state, nodes = max(0, life.cut_ns), life.life.state, (life.node,)
+    point = before.point(before.position_of(state))
+    effects, words = [Effect.DOWN], f"SIGKILL at “{point}”"
+    if is_orderly(life):
+        effects, words = [Effect.DOWN, Effect.SHUT_DOWN], "SIGTERM"
+    elif life.life.loses_power:
+        effects, words = [Effect.DOWN, Effect.POWER_LOST], f"power lost at “{point}”"
+    return FaultRecord(
+        *(name, "crash", began_ns, began_ns, life.began_ns, words),
+        resolved={"nodes": nodes, "point": point, "state": state.kind, "file": state.file},
+        bit=Proof(True, f"the disk had made {counted(life.offset - 1, 'operation')}"),
+        healed=Proof(True, "the server was started on these files"),
+        healing_ns=life.began_ns,
+        effects=tuple(EffectSpan(kind, nodes, (), began_ns, life.began_ns) for kind in effects),
+    )
+
+
+async def described(server: Server, last: Timeline, cause: str) -> Outline:
+    """The outline of the case that has just failed, with its explanation and its files."""
+    disk, node = server.disk, server.node
+    incidents, advice, unsynced = list[Incident](), list[str](), list[str]()
+    files: dict[int, FileOperation] = {}
+    kinds = {KILL}
+    for before, life in pairwise(last.lineage()):
+        state = before.in_log(life.life.state)
+        files |= enumerate(before.files[: before.position_of(life.life.state) + 1], before.offset)
+        is_plain = life.life.state.position == END and state.kind == KILL
+        if not life.life.error and (life is last or incidents or not is_plain):
+            fates = await disk.fates(node, before.log, state, server.spared)
+            incidents.append(_crash(before, life, files, fates))
+            kinds.add(state.kind)
+            lost = [files[index] for index, fate in fates.items() if fate != "kept"]
+            if state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED):
+                needed = _needed_syncs(lost) if not state.file else [(state.kind, state.file)]
+                advice.append(f"Missing: a sync of {' or '.join(place(*sync) for sync in needed)}.")
+                unsynced += [pattern for _, pattern in needed]
+        files.pop(state.position, None)
+        incidents += _error(life)
+    if any(life.life.error for life in last.lineage()):
+        unsynced = []  # The sync is missing only after the error.
+    await disk.return_to(node, before.log, state, server.spared)
+    earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
+    crash = CrashFinding(
+        cause=cause,
+        incidents=tuple(incidents),
+        advice=(*advice, *_assumptions(last, cause, kinds)),
+        calls=tuple(event for event in earlier if isinstance(event, Invoke)),
+        ends=tuple(
+            replace(event, completion=replace(event.completion, transcript=None))
+            for event in earlier
+            if isinstance(event, Complete)
+        ),
+        steps=last.life.steps,
+        error=last.life.error,
+        is_set_up=last.ready_ns is not None and last.ready_ns <= last.cut_ns,
+        seed=server.run.plan.spec.seed,
+    )
+    return replace(outline(last), crash=crash, data=await disk.archive(node), unsynced=(*unsynced,))
+
+
+def _needed_syncs(lost: Sequence[FileOperation]) -> list[tuple[str, str]]:
+    return sorted(
+        {
+            (NAMES, pattern_of(str(PurePosixPath(change.path).parent)))
+            if change.verb in _OF_FOLDERS
+            else (UNSYNCED, pattern_of(change.path))
+            for change in lost
+        }
+    )
+
+
+def _assumptions(last: Timeline, cause: str, kinds: set[str]) -> Iterator[str]:
+    lives = last.lineage()
+    needs = [words for kind, words in ASSUMPTIONS.items() if kind in kinds - {KILL}]
+    if any(life.life.error for life in lives):
+        needs.insert(0, "the disk reports one error")
+    yield f"Assumption: {', and '.join(needs) or ASSUMPTIONS[KILL]}."
+    mapped = {change.path for life in lives for change in life.files if change.is_mapped}
+    if mapped and kinds <= {KILL, CUT_WRITE} and any(life.life.state[0] != END for life in lives):
+        yield f"It may need a power loss, because a kill keeps the mapped pages of {min(mapped)}."
+    if cause == UNFINISHED:
+        yield "Nothing had been acknowledged before. To leave out the first start, pass --settled."
+
+
+def _crash(
+    before: Timeline, life: Timeline, files: Mapping[int, FileOperation], fates: Mapping[int, str]
+) -> Incident:
+    state = before.in_log(life.life.state)
+    position = state.position - before.offset
+    did = "lost its power" if life.life.loses_power else "was killed"
+    when = "in the middle of" if state.kind == CUT_WRITE else "just before"
+    when = f"{when} “{before.point(position)}”"
+    if position == len(before.files):
+        when = "after its last file operation"
+    did = "was shut down" if is_orderly(life) else did
+    sentence = f"{life.node} {did} {when}."
+    harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
+    for fate in ("lost", "partly kept", "kept") if harmed else ():
+        hit = [_words(files[index]) for index in sorted(fates) if fates[index] == fate]
+        more = f", and {counted(len(hit) - NAMED, 'more change')}" if len(hit) > NAMED else ""
+        sentence += f" The disk {fate}: {'; '.join(hit[:NAMED])}{more}." if hit else ""
+    shown = {*harmed[:NAMED], *range(max(before.offset, state.position - SHOWN), state.position)}
+    drawn = {index: fates.get(index, "durable") for index in sorted(shown)}
+    lines = [*_lines(life, files, drawn, life.cut_ns), Line(f"{life.node} {did}", fate="crash")]
+    if (following := files.get(state.position)) and state.position not in drawn:
+        lines.append(_line(following, "not reached"))
+    return Incident(sentence, tuple(lines))
+
+
+def _error(life: Timeline) -> Iterator[Incident]:
+    failed = [position for position, change in enumerate(life.files) if change.has_failed]
+    if life.life.error and failed:
+        shown = range(len(life.files))[max(0, failed[0] - NAMED) :][:SHOWN]
+        fates = {position: "failed" if position in failed else "done" for position in shown}
+        lines = _lines(life, dict(enumerate(life.files)), fates, life.time_of(shown.stop))
+        words = f"The operation “{life.point(failed[0])}” {_ERRORS[life.life.error.how]}."
+        yield Incident(words, tuple(lines))
+
+
+def _lines(
+    life: Timeline, files: Mapping[int, FileOperation], fates: Mapping[int, str], until_ns: int
+) -> Iterator[Line]:
+    """File operations, and the acknowledgements between them."""
+    writes = [
+        (call.end or 0, shorten(call.words(), 40))
+        for call in life.operations
+        if call.outcome is Outcome.OK and not only_reads(call.call)
+    ]
+    for index, following in zip(fates, [*[*fates][1:], None], strict=False):
+        yield _line(files[index], fates[index])
+        if following is not None and following > index + 1:
+            yield Line(f"… {counted(following - index - 1, 'operation')}")
+            continue
+        since_ns = files[index].at_ns - life.origin_ns
+        end_ns = until_ns if following is None else files[following].at_ns - life.origin_ns
+        for words in [words for at_ns, words in writes if since_ns <= at_ns < end_ns][-NAMED:]:
+            yield Line(words, fate="acknowledged")
+
+
+def _line(change: FileOperation, fate: str) -> Line:
+    return Line(_text(f"{change.verb} {change.detail}"), _text(change.path) or ".", fate)
+
+
+def _words(change: FileOperation) -> str:
+    return _text(f"{change.verb} {change.path}" + (f" ({change.detail})" if change.detail else ""))
+
+
+def _text(words: str) -> str:
+    return words.strip().encode(errors="replace").decode()

@@ -1,0 +1,330 @@
+"""Takes a server through the steps of a life, and checks its answers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Coroutine, Sequence
+from contextlib import suppress
+from typing import Any
+
+from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
+from harness.core import findings
+from harness.core.cluster import Cluster, SeesConnections
+from harness.core.crash_states import RecordsFiles, SavedLog
+from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.operations import Call, Completion, Operation, Outcome, is_answer
+from harness.core.operators import ACTION_S, COMPACT, operator_of
+from harness.core.protocols import Client, Evidence, HasCompaction, Limits
+from harness.core.steps import only_reads
+from harness.core.tasks import task_group
+from harness.core.traits import TargetTraits, WorkloadTraits
+from harness.core.transactions import TXN
+from harness.core.units import SECOND
+from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, gravest
+from harness.engine import PreparedRun
+from harness.engine.clients import FAILURE_PAUSE_S, perform
+from harness.engine.final_reads import FinalReads
+from harness.engine.overload import OVERLOADED, Starvation
+from harness.engine.recovery import LIVENESS, START_PAUSE_S, STARTS
+from harness.runs.crashes.timeline import (
+    LISTEN,
+    READ,
+    START,
+    STOP,
+    TOGETHER,
+    WRITE,
+    Failure,
+    Life,
+    Timeline,
+)
+from harness.runs.judge.run_checks import run_checks
+from harness.runs.plan import plugins
+from harness.runs.plan.workload import make_workload
+from harness.store.layout import LOG
+
+POLL_S = 0.05
+SHORTEST_WAIT_S, SLOWER = 0.5, 3
+"""A first attempt waits this many times as long as the slowest step that has succeeded."""
+AT_ONCE = 4
+"""The number of threads in the step ``TOGETHER``."""
+TURN, DRAWS = 4, 1000
+"""After ``TURN`` calls without a change, the next thread tries. ``DRAWS`` limits all calls."""
+
+
+class _Ended(Exception):
+    """The life cannot continue."""
+
+
+class Server:
+    """The only node of a run.
+
+    Attributes:
+        spared: the files and folders that power losses spare, because their loss is known.
+        slowest_s: the longest time that a start, a read or a write has needed.
+    """
+
+    def __init__(self, run: PreparedRun, cluster: Cluster) -> None:
+        disks = getattr(cluster, "disks", None)
+        if not isinstance(disks, RecordsFiles):
+            raise EnvironmentFailure("the disks of these nodes cannot record file operations")
+        self.run, self.cluster, self.node, self.disk = run, cluster, cluster.nodes[0], disks
+        self.checkers = [*map(plugins.checker, run.checkers)]
+        self.rehearsal: Sequence[Sequence[Operation]] = ()
+        self.spared: Collection[str] = ()
+        self.starvation = Starvation()
+        self.slowest_s = 0.0
+        self._logged = 0
+
+    def actions(self) -> list[str]:
+        """The steps for the operators' actions that the system has."""
+        operator, compacts = (
+            operator_of(self.run.target),
+            isinstance(self.run.target, HasCompaction),
+        )
+        names = (*([COMPACT] if compacts else ()), *(operator.named if operator else ()))
+        return [f"{name}()" for name in dict.fromkeys(names)]
+
+    async def live(self, parent: Timeline, life: Life, log: str, *, patient: bool) -> Timeline:
+        """Returns the disk to a crash state of ``parent``, and carries out a life."""
+        await self.disk.return_to(self.node, parent.log, parent.in_log(life.state), self.spared)
+        timeline = parent.branch(life, log)
+        await self.carry_out(timeline, patient=patient)
+        return timeline
+
+    async def carry_out(self, timeline: Timeline, *, patient: bool) -> SavedLog:
+        """Makes the steps of a life until one fails. Then kills the server.
+
+        Only a ``patient`` life gives the server the whole time that the user allows.
+        """
+        await _Steps(self, timeline, patient=patient).run()
+        asked_ns = timeline.now()
+        saved = await self.disk.save_log(self.node, timeline.log, timeline.offset)
+        timeline.files, timeline.ended_ns = [*saved.operations], timeline.now()
+        if not asked_ns <= saved.now_ns - timeline.origin_ns <= timeline.ended_ns:
+            raise EnvironmentFailure("crash:every needs a node with the clock of this machine")
+        return saved
+
+    def new_output(self) -> list[str]:
+        """The lines that the server has logged since the last call."""
+        log = self.cluster.home(self.node) / LOG
+        before, self._logged = self._logged, log_size(log)
+        return lines_since(log, before) if self._logged != before else []
+
+
+class _Steps:
+    """One life in progress."""
+
+    def __init__(self, server: Server, timeline: Timeline, *, patient: bool) -> None:
+        self.server, self.timeline, self.is_patient = server, timeline, patient
+        self.cluster, self.node, self.target = server.cluster, server.node, server.run.target
+        self.spec = spec = server.run.plan.spec
+        self.workload = timeline.advance(make_workload(spec, self.target))
+        self.application = WorkloadTraits.of(self.workload).application
+        self.clients: dict[int, tuple[int, Client]] = {}
+        self.wait_s = spec.recovery_timeout_s
+        if not patient or timeline.life.error:
+            self.wait_s = min(self.wait_s, max(SHORTEST_WAIT_S, SLOWER * server.slowest_s))
+        elif spec.is_embedded and "recovery_timeout_s" not in spec.given:
+            self.wait_s = spec.operation_timeout_s  # A library has recovered when it is open.
+        self.lines: list[str] = []
+
+    async def run(self) -> None:
+        timeline = self.timeline
+        try:
+            with suppress(_Ended):
+                for step in timeline.life.steps:
+                    if (error := timeline.life.error) and error.step == len(timeline.steps):
+                        await self.server.disk.fail(self.node, error.name, error.skip, error.how)
+                    timeline.steps.append((timeline.now(), step))
+                    await self._make(step)
+                    if step in (START, READ, WRITE) and not error:
+                        self.server.slowest_s = max(self.server.slowest_s, self._step_s())
+                    self._keep_output()
+            # The server dies first, because it may save its data when its clients leave.
+            await self.cluster.processes.kill(self.node)
+        finally:
+            await self._close_clients()
+        self._keep_output()
+        if timeline.life.error and not timeline.failure:
+            timeline.end_final_reads()
+            with suppress(_Ended):
+                self._check(is_complete=False)
+
+    async def _make(self, step: str) -> None:
+        self.timeline.end_final_reads()
+        if step in (START, LISTEN):
+            await self._start(calls=step == START)
+        elif step == READ:
+            await self._read()
+        elif step == WRITE:
+            await self._write(range(1, self.spec.concurrency + 1))
+        elif step == TOGETHER:
+            threads = range(self.spec.concurrency)
+            async with task_group() as group:
+                for first in threads[:AT_ONCE]:
+                    group.create_task(self._write(threads[first::AT_ONCE], insists=False))
+        elif step == STOP:
+            await self._close_clients()
+            await self.cluster.processes.stop(self.node, self.spec.operation_timeout_s)
+        else:
+            await self._act(step.removesuffix("()"))
+
+    def _step_s(self) -> float:
+        return (self.timeline.now() - self.timeline.steps[-1][0]) / SECOND
+
+    def _keep_output(self) -> None:
+        if lines := self.server.new_output():
+            self.lines += lines
+            self.timeline.output.append((self.timeline.steps[-1][0], "\n".join(lines) + "\n"))
+
+    async def _close_clients(self) -> None:
+        while self.clients:
+            await self.clients.popitem()[1][1].close()
+
+    async def _has_exited(self) -> bool:
+        return (await self.cluster.processes.state(self.node)).state == "gone"
+
+    async def _start(self, *, calls: bool) -> None:
+        """Starts the server. If it exits, a patient operator tries again."""
+        timeline = self.timeline
+        TargetTraits.of(self.target).forget_set_up(timeline.ready_ns is None)
+        for attempt in range(STARTS if self.is_patient and not timeline.life.error else 1):
+            await asyncio.sleep(START_PAUSE_S if attempt and not self.spec.is_embedded else 0)
+            await self.cluster.processes.start(self.node)
+            try:
+                if await self._unless_exit(self._ready(calls=calls)):
+                    if timeline.ready_ns is None:
+                        timeline.ready_ns = timeline.now()
+                    return
+            except NodeFailure as failure:
+                # A client's set-up need not work after a part of it was done.
+                words = str(failure).partition("\n")[0].partition(": ")[2]
+                await self._unserved("call", words, is_judged=timeline.ready_ns is not None)
+        self._exited(findings.DOES_NOT_START_AGAIN, "exits at its start")
+
+    async def _ready(self, *, calls: bool) -> None:
+        network = self.cluster.network
+        if (not calls or (self.is_patient and self.spec.is_embedded)) and isinstance(
+            network, SeesConnections
+        ):
+            while self._step_s() < self.spec.recovery_timeout_s:
+                if await network.listening(self.node):
+                    break
+                await asyncio.sleep(POLL_S)
+        if calls:
+            await self.target.await_ready(self.cluster, self.wait_s)
+
+    async def _unless_exit(self, work: Coroutine[Any, Any, None]) -> bool:
+        task = asyncio.create_task(work)
+        try:
+            while not (await asyncio.wait([task], timeout=POLL_S + self._step_s() / 4))[0]:
+                if await self._has_exited():
+                    return False
+            task.result()
+            return True
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+    async def _act(self, action: str) -> None:
+        with suppress(NodeFailure, OSError):  # A refused action is no violation.
+            if action == COMPACT and isinstance(self.target, HasCompaction):
+                await self.target.compact(self.cluster, self.node, ACTION_S)
+            elif operator := operator_of(self.target):
+                await operator.act(self.cluster, action, self.node, ACTION_S)
+
+    async def _write(self, threads: Sequence[int], *, insists: bool = True) -> None:
+        """Makes the workload's calls until a change has an answer."""
+        for draw in range(DRAWS):
+            thread = threads[draw // TURN % len(threads)] % self.spec.concurrency
+            if (call := self.workload.next(thread)) is None:
+                return
+            done = await self._call(thread, call)
+            if is_answer(done.outcome, done.error):
+                if call.function.changes and not only_reads(call):
+                    return
+                continue
+            if await self._has_exited() or (draw > TURN and self._step_s() > self.wait_s):
+                await self._unserved("write", done.error)
+            if self.timeline.life.error or not insists:
+                return
+            await asyncio.sleep(FAILURE_PAUSE_S + self._step_s() / 4)
+
+    async def _call(self, thread: int, call: Call) -> Completion:
+        if thread not in self.clients:
+            process = self.timeline.new_process(thread)
+            self.clients[thread] = process, self.server.run.client(self.cluster, self.node, process)
+        (process, client), timeout_s = self.clients[thread], self.spec.operation_timeout_s
+        done = await perform(self.timeline, client, process, self.node, call, timeout_s)
+        self.workload.ended(call, done)
+        if done.outcome is Outcome.INFO:
+            await self.clients.pop(thread)[1].close()
+        return done
+
+    async def _read(self) -> None:
+        """Makes the final reads until all have an answer, and checks the history."""
+        timeline, spec = self.timeline, self.spec
+        may_lag = spec.promise != LINEARIZABLE or TXN in self.workload.functions
+        while True:
+            await FinalReads(
+                *(self.cluster, self.target, self.workload, timeline, (self.node,)),
+                timeout_s=spec.operation_timeout_s,
+                lag_s=self.wait_s if may_lag and self.is_patient and not spec.is_embedded else 0,
+                recovery_s=self.wait_s,
+                reuse=True,
+                make_client=self.server.run.client,
+                is_stuck=True,
+            ).run()
+            last = {read.call: read for read in timeline.operations if read.final}
+            errors = [
+                read.error for read in last.values() if not is_answer(read.outcome, read.error)
+            ]
+            if not errors:
+                break
+            if timeline.life.error or self._step_s() > self.wait_s or await self._has_exited():
+                # An application's query may fail by design.
+                await self._unserved("read", errors[0], is_judged=not self.application)
+            await asyncio.sleep(FAILURE_PAUSE_S + self._step_s() / 2)
+            timeline.end_final_reads()
+        self._check(may_lag=may_lag or bool(WorkloadTraits.of(self.workload).catch_up))
+
+    def _check(self, *, may_lag: bool = False, is_complete: bool = True) -> None:
+        evidence = Evidence(
+            self.timeline.history(),
+            (self.node,),
+            self.workload.model,
+            isolation=self.spec.isolation,
+            application=self.application,
+            rehearsal=self.server.rehearsal,
+        )
+        results = run_checks(self.server.checkers, evidence, Limits())
+        worst, _ = gravest(results) or (max(results, key=lambda result: result.verdict), None)
+        if worst.verdict is Verdict.INVALID or (is_complete and worst.limit):
+            self.timeline.failure = Failure(worst, self.is_patient or not may_lag)
+            raise _Ended
+
+    async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> None:
+        if await self._has_exited():
+            self._exited(findings.SERVER_CRASHED, "exited")
+        error = quoted((error or "no answer").removeprefix(f"{self.node}: "))
+        words = f"{self.node} runs, but a {kind} still fails after {self.wait_s:.0f} s: “{error}”"
+        if self.server.starvation.is_mostly_starved(self.timeline.began_ns, self.timeline.now()):
+            words, is_judged = f"{words}, and {OVERLOADED}", False
+        is_judged = is_judged and bool(self.wait_s and self.timeline.began_ns)
+        self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_judged else "", words)
+
+    def _exited(self, kind: str, did: str) -> None:
+        self._keep_output()
+        lines = self.lines
+        said = f"with “{quoted(lines[telling_line(lines)])}”" if lines else "without a message"
+        self._end(kind, f"{self.node} {did} {said}")
+
+    def _end(self, kind: str, words: str) -> None:
+        """Ends a life in which the server does not serve. A disk error allows that."""
+        timeline, result = self.timeline, CheckResult(LIVENESS, Verdict.UNKNOWN, words)
+        if kind:
+            anomaly = Anomaly(kind, f"{words}.", at_ns=timeline.now(), nodes=(self.node,))
+            result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
+        if not timeline.life.error:
+            timeline.failure = Failure(result, self.is_patient)
+        raise _Ended

@@ -1,0 +1,116 @@
+"""Stores the timelines of a search as runs, and sums the search up."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+
+from harness.core.crash_findings import CRASH_FILE, CRASH_STATES, DATA_FILE, START_FILE
+from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
+from harness.core.files import replace_file
+from harness.core.run import RunRecord
+from harness.core.values import Value, freeze
+from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravity
+from harness.engine import Recording
+from harness.engine.recovery import LIVENESS
+from harness.reports.words import counted
+from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED
+from harness.runs.crashes.description import Outline
+from harness.runs.crashes.runner import Runner
+from harness.runs.crashes.search import Tally
+from harness.store.codec import to_json
+from harness.store.layout import LOG, NODES
+from harness.store.rehearsal import save_rehearsal
+from harness.store.run import RunFolder
+
+FEWEST_STATES = 10
+MOST_UNDECIDED = 0.1
+"""If a larger share of the states has no verdict, the run is inconclusive."""
+
+
+def store(
+    runner: Runner,
+    folder: RunFolder,
+    done: Recording,
+    judge: Callable[[RunFolder, Recording], RunRecord],
+) -> None:
+    """Gives the run's folder the most severe finding, or else the recording.
+
+    Each further finding becomes a run in ``findings/``, which ``judge`` checks.
+    """
+    tally = runner.tally()
+    causes = sorted(tally.findings, key=lambda cause: _rank(cause, tally.findings[cause]))
+    listed: list[dict[str, object]] = []
+    for number, cause in enumerate(causes, 1):
+        finding, path = tally.findings[cause], f"findings/{number}" if listed else ""
+        sentence = finding.failure.reason if finding.failure else ""
+        if path:
+            (folder.path / path / NODES).mkdir(parents=True)
+            with closing(RunFolder(folder.path / path, replace(folder.meta, phases=()))) as further:
+                further.save_plan(runner.run.plan, folder.meta.functions)
+                _write(runner, finding, further, recorded := Recording())
+                save_rehearsal(further.path, recorded.rehearsal)
+                further.finish(recorded.duration_ns)
+            sentence = judge(further, recorded).ending.sentence
+        states = max(1, tally.failed[cause])
+        listed.append({"cause": cause, "sentence": sentence, "folder": path, "states": states})
+    _write(runner, tally.findings[causes[0]] if causes else runner.recording(), folder, done)
+    done.crashes = _summary(tally, freeze(listed))
+
+
+def _rank(cause: str, finding: Outline) -> tuple[bool, int]:
+    anomalies = finding.failure.anomalies if finding.failure else ()
+    return cause == UNFINISHED, min((gravity(anomaly.kind) for anomaly in anomalies), default=0)
+
+
+def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording) -> None:
+    run = runner.run
+    folder(LoadBegan(timeline.origin_ns, run.workload.model, run.checkers, runner.settings))
+    folder(PhaseBegan(0, "faults"))
+    for event in (*timeline.events, *(FaultChanged(0, fault) for fault in timeline.faults)):
+        folder(event)
+    (home := folder.nodes / run.plan.nodes[0]).mkdir(exist_ok=True)
+    replace_file(home / LOG, timeline.output.encode())
+    (home / "trace.jsonl").unlink(missing_ok=True)  # It mixes the lives of all cases.
+    if timeline.crash:
+        replace_file(folder.path / CRASH_FILE, to_json(timeline.crash, format=CRASH_FILE))
+        # The search for secrets cannot look into the archive.
+        replace_file(folder.path / DATA_FILE, timeline.data, private=True)
+        if runner.script:
+            replace_file(folder.path / START_FILE, runner.script.encode())
+    done.origin_ns, done.duration_ns = timeline.origin_ns, timeline.ended_ns
+    done.rehearsal = runner.search.server.rehearsal if runner.search else ()
+    if timeline.failure and timeline.failure.checker == LIVENESS:
+        done.liveness = timeline.failure
+
+
+def _summary(tally: Tally, listed: Value) -> CheckResult:
+    reason = f"tried {tally.tried:,} of {counted(tally.states, 'crash state')}"
+    if tally.points:
+        reason += f" at {len(+tally.points):,} of {counted(len(tally.points), 'point')}"
+        reason += f", {tally.errors:,} of them after a disk error"
+    remarks, undecided = [], len(tally.undecided)
+    if NEVER_SYNCS in tally.findings:
+        remarks.append("The system never syncs, so the search continued without power losses.")
+    elif tally.skipped:
+        remarks.append(f"The search left out {counted(tally.skipped, 'state')} with a known cause.")
+    doubt = tally.obstacle
+    if undecided:
+        remarks.append(f"{counted(undecided, 'state')} had no verdict: {tally.undecided[0]}.")
+        doubt = doubt or (remarks[-1] if undecided > MOST_UNDECIDED * tally.tried else "")
+    if not doubt and tally.tried < min(FEWEST_STATES, tally.states or 1):
+        doubt = f"there was time for only {counted(tally.tried, 'crash state')}. Raise --time-limit"
+    figures = {
+        "tried": tally.tried,
+        "states": tally.states,
+        "errors": tally.errors,
+        "undecided": undecided,
+        "points": freeze(dict(tally.points)),
+        "findings": listed,
+        **({UNJUDGED: doubt} if doubt else {}),
+        REMARK: " ".join(remarks),
+    }
+    verdict = Verdict.INVALID if tally.findings else Verdict.UNKNOWN if doubt else Verdict.VALID
+    description = "After any crash, the server starts, serves, and has all that it acknowledged."
+    return CheckResult(CRASH_STATES, verdict, reason, figures=figures, description=description)

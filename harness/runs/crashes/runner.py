@@ -1,0 +1,241 @@
+"""Starts the node of a search, and further searches on the other cores. Also replays a finding."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
+from multiprocessing import Pipe
+from multiprocessing.connection import Connection
+from operator import attrgetter
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from harness.core.crash_findings import DATA_FILE
+from harness.core.crash_states import CrashState
+from harness.core.errors import HarnessError, UsageError
+from harness.core.plan import Plan
+from harness.core.power import tracker_of
+from harness.core.protocols import ChecksClient
+from harness.core.rng import derive
+from harness.core.run import RunRecord
+from harness.core.settings import Settings
+from harness.core.tasks import shielded
+from harness.core.units import SECOND
+from harness.core.verdict import Verdict
+from harness.engine.clients import Pace
+from harness.engine.conduct import Load, PreparedRun, provisioned, start
+from harness.engine.injection import Injector
+from harness.engine.journal import Journal
+from harness.engine.settings import ask_settings
+from harness.runs.alarm import Alarm
+from harness.runs.crashes.cases import recorded_lives
+from harness.runs.crashes.description import Outline, outline
+from harness.runs.crashes.lives import Server
+from harness.runs.crashes.search import Search, Tally
+from harness.runs.crashes.start_script import start_script
+from harness.runs.crashes.timeline import START, Life, Timeline
+from harness.runs.deadline import Deadline
+from harness.runs.interruptible import Interruptible
+from harness.runs.plan.prepare import prepare_again
+from harness.runs.sharing import shared_by_options, written_outside
+from harness.runs.workers import Workers, result_of
+
+POLL_S, PROGRESS_S = 0.25, 10
+
+
+@dataclass
+class Runner:
+    """Makes a search. Its attributes have the partial results if it is cancelled.
+
+    Each core has its own node and its own recording, so the searches share nothing.
+
+    Attributes:
+        folder: has the node's home.
+        journal: gets the phases and messages.
+        share: the number of this search, and the number of all.
+        until: the end of the search on the monotonic clock, if another search has set it.
+    """
+
+    run: PreparedRun
+    folder: Path
+    journal: Journal
+    share: tuple[int, int] = (0, 1)
+    until: float = 0.0
+    search: Search | None = None
+    settings: Settings | None = None
+    script: str = ""
+    _others: dict[int, Tally] = field(default_factory=dict)
+    _replayed: Outline | None = None
+
+    def tally(self) -> Tally:
+        """The sum of all searches."""
+        total = Tally(obstacle=self.search.tally.obstacle if self.search else "")
+        for tally in (self.search.tally, *self._others.values()) if self.search else ():
+            total.add(tally)
+        return total
+
+    def recording(self) -> Outline:
+        assert self.search
+        return self._replayed or outline(self.search.recording[-1])
+
+    async def conduct(self, report: Callable[[], None] | None = None) -> None:
+        """Searches until the time limit. Calls ``report`` often, or else notes the progress."""
+        run, journal, spec = self.run, self.journal, self.run.plan.spec
+        journal.phase("set-up")
+        async with provisioned(run, self.folder, secrets.token_hex(4), journal) as cluster:
+            server = Server(run, cluster)
+            await self._set_up(server)
+            rng = derive(spec.seed, "recording")
+            steps, *later = recorded_lives(rng, server.actions(), spec.min_operations)
+            first = Timeline(Life(CrashState(0), steps), "recording", server.node, spec.concurrency)
+            first.steps.append((-journal.now(), START))
+            first.output.append((-journal.now(), "\n".join((*server.new_output(), ""))))
+            journal.begin_load(run.workload.model, run.checkers, self.settings)
+            first.origin_ns, first.ready_ns = journal.origin_ns, 0
+            self.search = search = Search(server, first, self.share)
+            self.until = self.until or time.monotonic() + spec.time_limit_s
+            load = Load(Injector(cluster, run.target, {}, journal), Pace(0, 1), asyncio.Event())
+            if run.on_load:
+                run.on_load(load)
+            journal.phase("faults")
+            watches = server.starvation.watch(journal), self._report(report)
+            tasks = [*map(asyncio.create_task, watches)]
+            try:
+                if run.replays:
+                    await self._replay(search, run.replays)
+                    return
+                await search.record(later)
+                async with self._on_other_cores(search):
+                    await search.explore(
+                        lambda: load.stop.is_set() or time.monotonic() > self.until
+                    )
+            finally:
+                for task in tasks:
+                    task.cancel()
+                journal.phase("tear-down")
+
+    async def _set_up(self, server: Server) -> None:
+        run, cluster, spec = self.run, server.cluster, self.run.plan.spec
+        await server.disk.record(server.node)
+        await start(cluster, run.target, spec.ready_timeout_s, self.journal.note)
+        if isinstance(run.target, ChecksClient):
+            await run.target.check_client(cluster)
+        alone = run.rehearsal(cluster)
+        server.rehearsal = await alone.run() if alone else run.rehearsed
+        self.settings = await ask_settings(run.target, cluster, simulated=False)
+        if spec.settled and (disks := tracker_of(cluster)):
+            await disks.end_set_up(settled=True)
+        if run.plan.runtime == "netns" and not spec.compose:
+            self.script = start_script(run.target, cluster.place(server.node))
+        if self.share[1] > 1 and not self.share[0]:
+            shared = shared_by_options(spec, run.plan.runtime)
+            if not shared and (spec.server or spec.plugins):
+                shared = await asyncio.to_thread(written_outside, os.getpid(), self.folder.parent)
+            if shared:
+                self.journal.note(
+                    f"The search uses one node, because several could share {shared}."
+                )
+                self.share = 0, 1
+
+    async def _report(self, report: Callable[[], None] | None) -> None:
+        known, due_s = set[str](), 0.0
+        while True:
+            await asyncio.sleep(POLL_S)
+            if report:
+                report()
+                continue
+            tally, now_s = self.tally(), self.journal.now() / SECOND
+            for cause in sorted({*tally.failed, *tally.findings} - known):
+                known.add(cause)
+                self.journal.note(f"Found: {cause}.")
+            if tally.states and now_s >= due_s:
+                due_s = now_s + PROGRESS_S
+                self.journal.note(f"{tally.tried:,} of {tally.states:,} crash states")
+
+    @asynccontextmanager
+    async def _on_other_cores(self, search: Search) -> AsyncIterator[None]:
+        own, searches = self.share
+        if own or searches == 1 or not search.tally.states:
+            yield
+            return
+        workers, loop = Workers(searches - 1, _search_in_worker), asyncio.get_running_loop()
+        pipes = {number: Pipe() for number in range(1, searches)}
+
+        async def follow(number: int, ours: Connection, theirs: Connection) -> None:
+            loop.add_reader(ours, lambda: self._others.update({number: ours.recv()}))
+            order = self.run.plan, self.folder.parent, (number, searches), self.until, theirs
+            started = workers.start(_search_in_worker, order)
+            with suppress(Exception):
+                await asyncio.wrap_future(started)
+            loop.remove_reader(ours)
+            try:
+                self._others[number] = result_of(started)
+            except HarnessError as error:
+                self.journal.note(f"The search on another core has failed: {error}")
+
+        tasks = [asyncio.create_task(follow(number, *pipe)) for number, pipe in pipes.items()]
+        try:
+            yield
+            await asyncio.wait(tasks)
+        finally:
+            for ours, _ in pipes.values():
+                ours.send(None)
+            try:
+                await shielded(asyncio.wait(tasks))
+            finally:
+                workers.kill()
+        await asyncio.gather(*tasks)
+
+    async def _replay(self, search: Search, then: RunRecord) -> None:
+        """Repeats the last life of a finding, on its stored files and after its stored calls."""
+        server, crash, tally = search.server, then.crash, search.tally
+        assert crash
+        try:
+            data = (then.folder / DATA_FILE).read_bytes()
+        except OSError as error:
+            raise UsageError(f"{error.filename}: {error.strerror}. Make a new run.") from None
+        await server.cluster.processes.kill(server.node)
+        await server.disk.record(server.node, data)
+        server.new_output()
+        life = Life(CrashState(0), crash.steps, crash.error)
+        timeline = Timeline(life, "replay", server.node, self.run.plan.spec.concurrency)
+        timeline.origin_ns -= max((fault.ended_ns or 0 for fault in then.faults), default=0)
+        self.journal.origin_ns = timeline.origin_ns
+        timeline.ready_ns = 0 if crash.is_set_up else None
+        timeline.resume(
+            sorted((*crash.calls, *crash.ends), key=attrgetter("index")), timeline.now()
+        )
+        await server.carry_out(timeline, patient=True)
+        self._replayed = again = replace(outline(timeline), faults=then.faults)
+        tally.states = tally.tried = 1
+        if again.failure and again.failure.verdict is Verdict.INVALID:
+            tally.findings[crash.cause] = replace(again, crash=crash, data=data)
+        elif again.failure:
+            tally.obstacle = again.failure.reason
+
+
+def _search_in_worker(order: tuple[Plan, Path, tuple[int, int], float, Connection]) -> Tally:
+    plan, folder, share, until, parent = order
+    seed = derive(plan.spec.seed, f"search/{share[0]}").getrandbits(30)
+    run = prepare_again(replace(plan, spec=replace(plan.spec, seed=seed)))
+    with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as own, Alarm() as alarm:
+        runner = Runner(run, Path(own, "nodes"), Journal(), share, until)
+        runner.folder.mkdir()
+
+        def report() -> None:
+            tally = runner.tally()
+            parent.send(Tally(tally.states, tally.tried, failed=tally.failed))
+
+        try:
+            Interruptible(alarm, Deadline(parent=parent)).run(lambda: runner.conduct(report))
+        except asyncio.CancelledError:
+            pass
+        except HarnessError:
+            if not runner.tally().findings:
+                raise
+        return runner.tally()

@@ -1,0 +1,250 @@
+"""Records a few lives of a server, tries their crash states, and finds why states fail."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field, replace
+
+from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
+from harness.core.rng import derive
+from harness.core.verdict import Verdict
+from harness.runs.crashes.cases import Case, Group, Queue, after_crash, with_errors
+from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, cause_of, signature
+from harness.runs.crashes.description import Outline, described, outline
+from harness.runs.crashes.lives import Server
+from harness.runs.crashes.timeline import END, FIRST_START, READ, START, Life, Timeline
+
+MOST_MILDER = 12
+"""How many milder states are tried in the place of one that has failed."""
+
+
+@dataclass(slots=True)
+class Tally:
+    """The result of a search so far.
+
+    Attributes:
+        states: the cases that were listed. ``tried`` have a verdict, and ``errors`` of these had a
+            disk error.
+        skipped: the cases that could only repeat a finding.
+        undecided: the reasons why cases have no verdict.
+        failed: the number of failed cases by their cause.
+        obstacle: why no state could be tried.
+    """
+
+    states: int = 0
+    tried: int = 0
+    errors: int = 0
+    skipped: int = 0
+    undecided: list[str] = field(default_factory=list)
+    points: Counter[str] = field(default_factory=Counter)
+    failed: Counter[str] = field(default_factory=Counter)
+    findings: dict[str, Outline] = field(default_factory=dict)
+    obstacle: str = ""
+
+    def add(self, other: Tally) -> None:
+        self.states, self.tried = self.states + other.states, self.tried + other.tried
+        self.errors, self.skipped = self.errors + other.errors, self.skipped + other.skipped
+        self.undecided += other.undecided
+        self.points.update(other.points)
+        self.failed.update(other.failed)
+        for cause, finding in other.findings.items():
+            self.findings.setdefault(cause, finding)
+
+
+class Search:
+    """The search on one server. ``share`` is its number, and the number of all searches."""
+
+    def __init__(self, server: Server, first: Timeline, share: tuple[int, int]) -> None:
+        self.server, self.recording = server, [first]
+        self._rng = derive(server.run.plan.spec.seed, "crash states")
+        self._queue = Queue(self._rng, server.run.visits, share)
+        self.tally = Tally(points=self._queue.visits)
+        self._causes: dict[object, str] = {}
+        """The cause of each signature that has failed."""
+        self._syncs = True
+
+    async def record(self, later: list[tuple[str, ...]]) -> None:
+        """Carries out the lives of the recording, and lists the cases of those that pass."""
+        server, first = self.server, self.recording[0]
+        begin = (await server.carry_out(first, patient=True)).first
+        ready = first.ready_position()
+        self._syncs = any(change.verb in ("sync", "writeback") for change in first.files[ready:])
+        last = first
+        for number, steps in enumerate(later):
+            if not last.failure:
+                life = Life(CrashState(END), steps)
+                last = await server.live(last, life, f"recording {number}", patient=True)
+                self.recording += [] if last.failure else [last]
+        if last.failure and last.failure.result.verdict is Verdict.INVALID:
+            self._keep(last, await self._describe(last))
+        elif last.failure:
+            self.tally.obstacle = last.failure.result.reason
+        if len(self.recording) > 1 and await self._can_return(ready):
+            await self._list(first, ready if server.run.plan.spec.settled else begin)
+            for recorded in self.recording[1:]:
+                await self._list(recorded, 0)
+
+    async def _can_return(self, ready: int) -> bool:
+        """Whether a state that has passed in the recording passes again.
+
+        Otherwise the system remembers later writes, and each state would look like a violation.
+        """
+        first = self.recording[0]
+        again = await self._try(Case(first, (Life(CrashState(END), (START, READ)),)), patient=True)
+        if again.failure or len(first.files) == ready:
+            self.tally.obstacle = (
+                "the system keeps data outside its data folder, so it cannot return to an earlier "
+                "state. Put all its files into {data} or --data, or pass --nemesis kill"
+            )
+        return not self.tally.obstacle
+
+    async def _states(self, timeline: Timeline, since: int, until: int) -> list[CrashState]:
+        server, offset = self.server, timeline.offset
+        span = offset + since, offset + until
+        states = await server.disk.crash_states(server.node, timeline.log, *span)
+        return [state._replace(position=state.position - offset) for state in states]
+
+    async def _list(self, recorded: Timeline, since: int) -> None:
+        states = await self._states(recorded, since, len(recorded.files))
+        crashes = self._crashes(recorded, states, Case(recorded, ()))
+        self._add([*crashes, *with_errors(self._rng, recorded, since)])
+
+    def _crashes(
+        self, timeline: Timeline, states: list[CrashState], before: Case
+    ) -> Iterator[tuple[Group, Case]]:
+        for state in states:
+            group = Group(timeline.point(state.position), state.kind, state.file)
+            yield group, Case(before.base, (*before.lives, *after_crash(self._rng, state)))
+
+    def _add(self, cases: list[tuple[Group, Case]]) -> None:
+        self._queue.add(cases)
+        self.tally.states += len(cases)
+
+    async def explore(self, is_over: Callable[[], bool]) -> None:
+        """Tries cases until none is left, or the time is over."""
+        while self._queue and not is_over():
+            group, case = self._queue.take()
+            last = await self._try(case)
+            lives = last.lineage()[len(case.base.lineage()) :]
+            if last.failure:
+                self._queue.postpone(group)
+                if reason := await self._investigate(case, last):
+                    self.tally.undecided.append(reason)
+                    continue
+            elif case.lives[0].error:
+                if not any(change.has_failed for change in lives[0].files):
+                    self.tally.states -= 1  # This time, the server did not make the operation.
+                    continue
+            elif len(lives) == 2:
+                await self._list_recovery(case, lives[0])
+            self.tally.tried += 1
+            self.tally.errors += bool(case.lives[0].error)
+
+    async def _list_recovery(self, case: Case, life: Timeline) -> None:
+        """Adds the crashes inside a recovery, if it has passed points that are new."""
+        positions = range(len(life.files))
+        new = [at for at in positions if Group(life.point(at), KILL, "") not in self._queue]
+        new = [at for at in new if life.activity(at) != FIRST_START]
+        if new:
+            states = await self._states(life, new[0], min(new[-1] + 1, len(life.files)))
+            cases = self._crashes(life, states, Case(case.base, case.lives[:1]))
+            self._add([(group, more) for group, more in cases if group not in self._queue])
+            self._skip_known()
+
+    async def _try(self, case: Case, *, patient: bool = False) -> Timeline:
+        """Carries out lives until one fails. Returns the last one."""
+        timeline, only_kills = case.base, NEVER_SYNCS in self.tally.findings
+        for number, planned in enumerate(case.lives):
+            life = planned
+            is_known = UNFINISHED in self.tally.findings and timeline.ready_ns is None
+            if life.loses_power and (only_kills or is_known):
+                life = replace(life, state=CrashState(life.state.position))
+            timeline = await self.server.live(timeline, life, f"life {number}", patient=patient)
+            if timeline.failure:
+                break
+        return timeline
+
+    async def _investigate(self, case: Case, last: Timeline) -> str:
+        """Counts a failure under its cause. Returns the reason if the case has no verdict."""
+        assert last.failure
+        if last.failure.result.verdict is not Verdict.INVALID:
+            return last.failure.result.reason
+        if (cause := self._causes.get(seen := signature(last))) is None:
+            # The disk keeps only the logs of the latest case, and a failure may not repeat.
+            proven = (last, await self._describe(last)) if last.failure.is_certain else None
+            mildest, last = await self._mildest(case, last)
+            if (cause := cause_of(last, syncs=self._syncs)) not in self.tally.findings:
+                last = await self._try(mildest, patient=True)
+                if not _is_violation(last) and not proven:
+                    last = await self._try(case, patient=True)
+                if _is_violation(last):
+                    proven = last, await self._describe(last)
+                if proven is None:
+                    return last.failure.result.reason if last.failure else ""
+                cause = self._keep(*proven)
+            self._causes[seen] = cause
+        self.tally.failed[cause] += 1
+        return ""
+
+    async def _mildest(self, case: Case, last: Timeline) -> tuple[Case, Timeline]:
+        """Replaces each crash by the one that assumes least and still fails."""
+        lived = last.lineage()[len(case.base.lineage()) :]
+        milder = [await self._milder(timeline) for timeline in lived]
+        case = Case(case.base, tuple(timeline.life for timeline in lived))
+        for place in reversed(range(len(lived))):
+            for life in milder[place]:
+                other = Case(case.base, (*case.lives[:place], life, *case.lives[place + 1 :]))
+                if _is_violation(result := await self._try(other)):
+                    case, last = other, result
+                    break
+        if len(lived) > 1:  # An orderly restart may do in the place of the first crash.
+            life = replace(case.lives[0], state=CrashState(END))
+            other = Case(self.recording[0], (life, *case.lives[1:]))
+            if not life.error and _is_violation(result := await self._try(other)):
+                return other, result
+        return case, last
+
+    async def _milder(self, timeline: Timeline) -> list[Life]:
+        life, parent, kinds = timeline.life, timeline.parent, [*ASSUMPTIONS]
+        if life.error or not parent:
+            return [replace(life, error=None)]
+
+        def harshness(state: CrashState) -> tuple[bool, int]:
+            return state.kind != KILL and not state.file, kinds.index(state.kind)
+
+        position = parent.position_of(life.state)
+        states = sorted(await self._states(parent, position, position), key=harshness)
+        return [
+            replace(life, state=state._replace(position=life.state.position))
+            for state in states
+            if harshness(state) < harshness(life.state) and state.file not in self.server.spared
+            if state.kind in (KILL, UNSYNCED, NAMES) or life.state.kind != UNSYNCED
+        ][: MOST_MILDER if self._syncs else 1]
+
+    async def _describe(self, last: Timeline) -> Outline:
+        cause = cause_of(last, syncs=self._syncs)
+        return await described(self.server, last, cause) if last.parent else outline(last)
+
+    def _keep(self, last: Timeline, finding: Outline) -> str:
+        """Keeps a finding, and steers around its cause, so that it hides no other one."""
+        self.tally.findings.setdefault(cause := cause_of(last, syncs=self._syncs), finding)
+        self.server.spared = {*self.server.spared, *finding.unsynced}
+        self._skip_known()
+        return cause
+
+    def _skip_known(self) -> None:
+        def is_known(group: Group, case: Case) -> bool:
+            if UNFINISHED in self.tally.findings and group.point.endswith(FIRST_START):
+                return True
+            life = case.lives[-2]
+            is_spared = NEVER_SYNCS in self.tally.findings or group.file in self.server.spared
+            return is_spared and life.loses_power and not case.lives[0].error
+
+        before = len(self._queue)
+        self._queue.remove(is_known)
+        self.tally.skipped += before - len(self._queue)
+
+
+def _is_violation(timeline: Timeline) -> bool:
+    return bool(timeline.failure and timeline.failure.result.verdict is Verdict.INVALID)

@@ -1,0 +1,75 @@
+"""Worker processes that end with the harness, and share its list of secrets."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+from collections.abc import Callable
+from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
+from typing import TypeVar
+
+from harness.core.children import die_with_parent
+from harness.core.errors import EnvironmentFailure
+from harness.privacy.output import delivered
+from harness.privacy.redaction import REMEMBERED
+
+Order = TypeVar("Order")
+Result = TypeVar("Result")
+
+
+class Workers(ProcessPoolExecutor):
+    """Processes that start when they are needed, with the module of ``job`` already imported."""
+
+    def __init__(self, most: int, job: Callable[..., object]) -> None:
+        # forkserver forks from a process without threads, which is safe.
+        context = multiprocessing.get_context("forkserver")
+        context.set_forkserver_preload([job.__module__])
+        self._others = multiprocessing.active_children()
+        super().__init__(most, context, _in_a_worker, (dict(os.environ),))
+
+    def start(
+        self, job: Callable[[Order], Result], order: Order
+    ) -> Future[tuple[Result, set[str]]]:
+        return self.submit(_make, job, order, {*REMEMBERED})
+
+    def kill(self) -> None:
+        """Kills the processes, and waits for their end."""
+        workers = {*multiprocessing.active_children()} - {*self._others}
+        self.shutdown(wait=False, cancel_futures=True)
+        for worker in workers:
+            worker.kill()
+        for worker in workers:
+            worker.join()
+
+
+def result_of(future: Future[tuple[Result, set[str]]]) -> Result:
+    """The result of a run. Raises EnvironmentFailure if a worker has died."""
+    try:
+        result, secrets = future.result()
+    except BrokenExecutor:
+        words = "The process of a run died. A client may have crashed, or the memory was full"
+        raise EnvironmentFailure(words) from None
+    REMEMBERED.update(secrets)
+    return result
+
+
+def _make(
+    job: Callable[[Order], Result], order: Order, secrets: set[str]
+) -> tuple[Result, set[str]]:
+    """Makes a run in a worker, where the user's code can print too."""
+    REMEMBERED.update(secrets)
+    with delivered():
+        return job(order), REMEMBERED
+
+
+def _in_a_worker(environment: dict[str, str]) -> None:
+    """Prepares a worker process, which then ends when its parent ends.
+
+    The worker ignores signals, because the parent handles them.
+    """
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: None)  # Servers would inherit SIG_IGN.
+    os.environ.clear()  # The server that forks workers may be older than the series.
+    os.environ.update(environment)
+    die_with_parent()
