@@ -10,9 +10,10 @@ from zlib import crc32
 
 from harness.agent.disk.points import priority
 from harness.core.crash_findings import DiskError
-from harness.core.crash_states import UNSYNCED, CrashState
+from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, UNSYNCED, CrashState
 from harness.runs.crashes.timeline import (
     END,
+    FIRST_START,
     LISTEN,
     READ,
     START,
@@ -46,6 +47,15 @@ class Group(NamedTuple):
     point: str
     kind: str
     file: str
+
+    @property
+    def family(self) -> str:
+        """Families share the time equally, so that slow or numerous cases cannot take it all."""
+        if self.point.endswith(FIRST_START):
+            return FIRST_START
+        if self.kind in (KILL, CUT_WRITE):
+            return "kills"
+        return "power losses" if self.kind in ASSUMPTIONS else "errors"
 
 
 def recorded_lives(rng: Random, actions: Sequence[str], least: int) -> list[tuple[str, ...]]:
@@ -93,8 +103,8 @@ def with_errors(rng: Random, recorded: Timeline, first: int) -> Iterator[tuple[G
 class Queue:
     """The cases that were not tried yet.
 
-    Each group gets one turn before any gets a second one. Searches that run side by side begin
-    with different groups.
+    In a family, each group gets one turn before any gets a second one. Searches that run side by
+    side begin with different groups.
 
     Attributes:
         visits: the number of cases that were taken at each point.
@@ -105,6 +115,7 @@ class Queue:
         self._rng, self._earlier, self._share = rng, earlier, share
         self._cases: dict[Group, list[Case]] = {}
         self._turns: dict[Group, float] = {}
+        self._spent: Counter[str] = Counter()
         self._sizes: Counter[Group] = Counter()
 
     def __len__(self) -> int:
@@ -125,9 +136,13 @@ class Queue:
     def take(self) -> tuple[Group, Case]:
         """The next case. A group's first one is its latest, because that has most data to lose."""
 
-        def order(group: Group) -> tuple[float, tuple[int, int]]:
+        def order(group: Group) -> tuple[int, float, tuple[int, int]]:
             visits = self.visits[group.point] + self._earlier.get(group.point, 0)
-            return self._turns[group], priority(visits, self._sizes[group])
+            return (
+                self._spent[group.family],
+                self._turns[group],
+                priority(visits, self._sizes[group]),
+            )
 
         cases = self._cases[group := min(self._cases, key=order)]
         case = cases.pop(-1 if self._turns[group] < 1 else self._rng.randrange(len(cases)))
@@ -136,6 +151,10 @@ class Queue:
         self._turns[group] += 1
         self.visits[group.point] += 1
         return group, case
+
+    def charge(self, group: Group, took_ns: int) -> None:
+        """Counts the time of a case. The first start gets less, because it has no data to lose."""
+        self._spent[group.family] += took_ns * (4 if group.family == FIRST_START else 1)
 
     def postpone(self, group: Group) -> None:
         """Lets all other groups go first."""

@@ -20,8 +20,8 @@ from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, is_orderly, pla
 from harness.runs.crashes.lives import Server
 from harness.runs.crashes.timeline import END, Timeline
 
-SHOWN, NAMED = 10, 3
-"""How many of the last operations are drawn, and how many a sentence names."""
+SHOWN, EARLIER = 10, 3
+"""How many of the last operations are drawn, and how many earlier ones that were lost."""
 _ERRORS = {
     "io-error": "failed with EIO",
     "full": "failed with ENOSPC",
@@ -162,9 +162,9 @@ def _crash(
     harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
     for fate in ("lost", "partly kept", "kept") if harmed else ():
         hit = [_words(files[index]) for index in sorted(fates) if fates[index] == fate]
-        more = f", and {counted(len(hit) - NAMED, 'more change')}" if len(hit) > NAMED else ""
-        sentence += f" The disk {fate}: {'; '.join(hit[:NAMED])}{more}." if hit else ""
-    shown = {*harmed[:NAMED], *range(max(before.offset, state.position - SHOWN), state.position)}
+        more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
+        sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
+    shown = {*harmed[:EARLIER], *range(max(before.offset, state.position - SHOWN), state.position)}
     drawn = {index: fates.get(index, "durable") for index in sorted(shown)}
     lines = [*_lines(life, files, drawn, life.cut_ns), Line(f"{life.node} {did}", fate="crash")]
     if (following := files.get(state.position)) and state.position not in drawn:
@@ -175,7 +175,7 @@ def _crash(
 def _error(life: Timeline) -> Iterator[Incident]:
     failed = [position for position, change in enumerate(life.files) if change.has_failed]
     if life.life.error and failed:
-        shown = range(len(life.files))[max(0, failed[0] - NAMED) :][:SHOWN]
+        shown = range(len(life.files))[max(0, failed[0] - EARLIER) :][:SHOWN]
         fates = {position: "failed" if position in failed else "done" for position in shown}
         lines = _lines(life, dict(enumerate(life.files)), fates, life.time_of(shown.stop))
         words = f"The operation “{life.point(failed[0])}” {_ERRORS[life.life.error.how]}."
@@ -198,7 +198,7 @@ def _lines(
             continue
         since_ns = files[index].at_ns - life.origin_ns
         end_ns = until_ns if following is None else files[following].at_ns - life.origin_ns
-        for words in [words for at_ns, words in writes if since_ns <= at_ns < end_ns][-NAMED:]:
+        for words in [words for at_ns, words in writes if since_ns <= at_ns < end_ns][-EARLIER:]:
             yield Line(words, fate="acknowledged")
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Collection, Coroutine, Sequence
 from contextlib import suppress
+from statistics import median
 from typing import Any
 
 from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
@@ -44,7 +46,7 @@ from harness.store.layout import LOG
 
 POLL_S = 0.05
 SHORTEST_WAIT_S, SLOWER = 0.5, 3
-"""A first attempt waits this many times as long as the slowest step that has succeeded."""
+"""A first attempt waits this many times as long as the slowest kind of step usually takes."""
 AT_ONCE = 4
 """The number of threads in the step ``TOGETHER``."""
 TURN, DRAWS = 4, 1000
@@ -60,7 +62,7 @@ class Server:
 
     Attributes:
         spared: the files and folders that power losses spare, because their loss is known.
-        slowest_s: the longest time that a start, a read or a write has needed.
+        times_s: how long the latest starts, reads and writes have taken.
     """
 
     def __init__(self, run: PreparedRun, cluster: Cluster) -> None:
@@ -72,7 +74,7 @@ class Server:
         self.rehearsal: Sequence[Sequence[Operation]] = ()
         self.spared: Collection[str] = ()
         self.starvation = Starvation()
-        self.slowest_s = 0.0
+        self.times_s = {step: deque[float](maxlen=9) for step in (START, READ, WRITE)}
         self._logged = 0
 
     def actions(self) -> list[str]:
@@ -123,7 +125,8 @@ class _Steps:
         self.clients: dict[int, tuple[int, Client]] = {}
         self.wait_s = spec.recovery_timeout_s
         if not patient or timeline.life.error:
-            self.wait_s = min(self.wait_s, max(SHORTEST_WAIT_S, SLOWER * server.slowest_s))
+            usual_s = max(median(times or [0]) for times in server.times_s.values())
+            self.wait_s = min(self.wait_s, max(SHORTEST_WAIT_S, SLOWER * usual_s))
         elif spec.is_embedded and "recovery_timeout_s" not in spec.given:
             self.wait_s = spec.operation_timeout_s  # A library has recovered when it is open.
         self.lines: list[str] = []
@@ -137,8 +140,8 @@ class _Steps:
                         await self.server.disk.fail(self.node, error.name, error.skip, error.how)
                     timeline.steps.append((timeline.now(), step))
                     await self._make(step)
-                    if step in (START, READ, WRITE) and not error:
-                        self.server.slowest_s = max(self.server.slowest_s, self._step_s())
+                    if step in self.server.times_s and not error:
+                        self.server.times_s[step].append(self._step_s())
                     self._keep_output()
             # The server dies first, because it may save its data when its clients leave.
             await self.cluster.processes.kill(self.node)
@@ -307,7 +310,7 @@ class _Steps:
         if await self._has_exited():
             self._exited(findings.SERVER_CRASHED, "exited")
         error = quoted((error or "no answer").removeprefix(f"{self.node}: "))
-        words = f"{self.node} runs, but a {kind} still fails after {self.wait_s:.0f} s: “{error}”"
+        words = f"{self.node} runs, but a {kind} still fails after {round(self.wait_s, 1):g} s: “{error}”"
         if self.server.starvation.is_mostly_starved(self.timeline.began_ns, self.timeline.now()):
             words, is_judged = f"{words}, and {OVERLOADED}", False
         is_judged = is_judged and bool(self.wait_s and self.timeline.began_ns)

@@ -125,21 +125,26 @@ class Search:
         """Tries cases until none is left, or the time is over."""
         while self._queue and not is_over():
             group, case = self._queue.take()
-            last = await self._try(case)
-            lives = last.lineage()[len(case.base.lineage()) :]
-            if last.failure:
-                self._queue.postpone(group)
-                if reason := await self._investigate(case, last):
-                    self.tally.undecided.append(reason)
-                    continue
-            elif case.lives[0].error:
-                if not any(change.has_failed for change in lives[0].files):
-                    self.tally.states -= 1  # This time, the server did not make the operation.
-                    continue
-            elif len(lives) == 2:
-                await self._list_recovery(case, lives[0])
-            self.tally.tried += 1
-            self.tally.errors += bool(case.lives[0].error)
+            began_ns = case.base.now()
+            await self._visit(group, case)
+            self._queue.charge(group, case.base.now() - began_ns)
+
+    async def _visit(self, group: Group, case: Case) -> None:
+        last = await self._try(case)
+        lives = last.lineage()[len(case.base.lineage()) :]
+        if last.failure:
+            self._queue.postpone(group)
+            if reason := await self._investigate(case, last):
+                self.tally.undecided.append(reason)
+                return
+        elif case.lives[0].error:
+            if not any(change.has_failed for change in lives[0].files):
+                self.tally.states -= 1  # This time, the server did not make the operation.
+                return
+        elif len(lives) == 2:
+            await self._list_recovery(case, lives[0])
+        self.tally.tried += 1
+        self.tally.errors += bool(case.lives[0].error)
 
     async def _list_recovery(self, case: Case, life: Timeline) -> None:
         """Adds the crashes inside a recovery, if it has passed points that are new."""
@@ -235,7 +240,7 @@ class Search:
 
     def _skip_known(self) -> None:
         def is_known(group: Group, case: Case) -> bool:
-            if UNFINISHED in self.tally.findings and group.point.endswith(FIRST_START):
+            if UNFINISHED in self.tally.findings and group.family == FIRST_START:
                 return True
             life = case.lives[-2]
             is_spared = NEVER_SYNCS in self.tally.findings or group.file in self.server.spared
