@@ -30,6 +30,8 @@ ERRORS = {
     **dict.fromkeys(("create", "link", "allocate"), ("full",)),
 }
 """How each kind of operation can fail."""
+LONG_LIFE = (START, *[WRITE] * 64, READ)
+"""Lets small records cross the end of a page. Only its new kinds of states are tried."""
 LAST_LIFE = Life(CrashState(END, UNSYNCED), (START, READ))
 """The mistakes of a recovery often show only after the next crash."""
 
@@ -73,6 +75,7 @@ def recorded_lives(rng: Random, actions: Sequence[str], least: int) -> list[tupl
         (START, *writes(), *actions, *writes(), READ),
         (LISTEN, STOP),
         (START, READ, *writes(), READ),
+        LONG_LIFE,
     ]
 
 

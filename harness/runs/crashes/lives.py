@@ -310,7 +310,8 @@ class _Steps:
         if await self._has_exited():
             self._exited(findings.SERVER_CRASHED, "exited")
         error = quoted((error or "no answer").removeprefix(f"{self.node}: "))
-        words = f"{self.node} runs, but a {kind} still fails after {round(self.wait_s, 1):g} s: “{error}”"
+        waited = f"{round(self.wait_s, 1):g} s"
+        words = f"{self.node} runs, but a {kind} still fails after {waited}: “{error}”"
         if self.server.starvation.is_mostly_starved(self.timeline.began_ns, self.timeline.now()):
             words, is_judged = f"{words}, and {OVERLOADED}", False
         is_judged = is_judged and bool(self.wait_s and self.timeline.began_ns)

@@ -15,7 +15,7 @@ from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravity
 from harness.engine import Recording
 from harness.engine.recovery import LIVENESS
 from harness.reports.words import counted
-from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED
+from harness.runs.crashes.causes import UNFINISHED
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.runner import Runner
 from harness.runs.crashes.search import Tally
@@ -91,8 +91,8 @@ def _summary(tally: Tally, listed: Value) -> CheckResult:
         reason += f" at {len(+tally.points):,} of {counted(len(tally.points), 'point')}"
         reason += f", {tally.errors:,} of them after a disk error"
     remarks, undecided = [], len(tally.undecided)
-    if NEVER_SYNCS in tally.findings:
-        remarks.append("The system never syncs, so the search continued without power losses.")
+    if tally.only_kills:
+        remarks.append("Syncs are missing, so the search continued without power losses.")
     elif tally.skipped:
         remarks.append(f"The search left out {counted(tally.skipped, 'state')} with a known cause.")
     doubt = tally.obstacle

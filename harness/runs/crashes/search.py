@@ -9,12 +9,14 @@ from dataclasses import dataclass, field, replace
 from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.rng import derive
 from harness.core.verdict import Verdict
-from harness.runs.crashes.cases import Case, Group, Queue, after_crash, with_errors
+from harness.runs.crashes.cases import LONG_LIFE, Case, Group, Queue, after_crash, with_errors
 from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, cause_of, signature
 from harness.runs.crashes.description import Outline, described, outline
 from harness.runs.crashes.lives import Server
 from harness.runs.crashes.timeline import END, FIRST_START, READ, START, Life, Timeline
 
+MOST_MISSING_SYNCS = 3
+"""A system that lacks this many syncs was not made for power losses."""
 MOST_MILDER = 12
 """How many milder states are tried in the place of one that has failed."""
 
@@ -30,6 +32,7 @@ class Tally:
         undecided: the reasons why cases have no verdict.
         failed: the number of failed cases by their cause.
         obstacle: why no state could be tried.
+        only_kills: whether the search has given up power losses.
     """
 
     states: int = 0
@@ -41,10 +44,12 @@ class Tally:
     failed: Counter[str] = field(default_factory=Counter)
     findings: dict[str, Outline] = field(default_factory=dict)
     obstacle: str = ""
+    only_kills: bool = False
 
     def add(self, other: Tally) -> None:
         self.states, self.tried = self.states + other.states, self.tried + other.tried
         self.errors, self.skipped = self.errors + other.errors, self.skipped + other.skipped
+        self.only_kills |= other.only_kills
         self.undecided += other.undecided
         self.points.update(other.points)
         self.failed.update(other.failed)
@@ -108,7 +113,10 @@ class Search:
     async def _list(self, recorded: Timeline, since: int) -> None:
         states = await self._states(recorded, since, len(recorded.files))
         crashes = self._crashes(recorded, states, Case(recorded, ()))
-        self._add([*crashes, *with_errors(self._rng, recorded, since)])
+        cases = [*crashes, *with_errors(self._rng, recorded, since)]
+        if recorded.life.steps == LONG_LIFE:
+            cases = [(group, case) for group, case in cases if group not in self._queue]
+        self._add(cases)
 
     def _crashes(
         self, timeline: Timeline, states: list[CrashState], before: Case
@@ -159,7 +167,7 @@ class Search:
 
     async def _try(self, case: Case, *, patient: bool = False) -> Timeline:
         """Carries out lives until one fails. Returns the last one."""
-        timeline, only_kills = case.base, NEVER_SYNCS in self.tally.findings
+        timeline, only_kills = case.base, self.tally.only_kills
         for number, planned in enumerate(case.lives):
             life = planned
             is_known = UNFINISHED in self.tally.findings and timeline.ready_ns is None
@@ -234,6 +242,8 @@ class Search:
     def _keep(self, last: Timeline, finding: Outline) -> str:
         """Keeps a finding, and steers around its cause, so that it hides no other one."""
         self.tally.findings.setdefault(cause := cause_of(last, syncs=self._syncs), finding)
+        missing = sum(bool(known.unsynced) for known in self.tally.findings.values())
+        self.tally.only_kills |= cause == NEVER_SYNCS or missing >= MOST_MISSING_SYNCS
         self.server.spared = {*self.server.spared, *finding.unsynced}
         self._skip_known()
         return cause
@@ -243,7 +253,7 @@ class Search:
             if UNFINISHED in self.tally.findings and group.family == FIRST_START:
                 return True
             life = case.lives[-2]
-            is_spared = NEVER_SYNCS in self.tally.findings or group.file in self.server.spared
+            is_spared = self.tally.only_kills or group.file in self.server.spared
             return is_spared and life.loses_power and not case.lives[0].error
 
         before = len(self._queue)

@@ -1,0 +1,111 @@
+"""crash:every on a small store with one defect at a time."""
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from harness import reports
+from harness.core.crash_findings import CRASH_STATES, START_FILE
+from harness.core.values import thaw
+from harness.core.verdict import ExitCode
+from harness.runs.crashes import cases, runner
+from harness.runs.crashes.causes import NEVER_SYNCS
+from harness.runs.crashes.timeline import READ, START, STOP, WRITE
+from harness.runs.execute import run_quietly
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare, prepare_again
+
+pytestmark = pytest.mark.netns
+
+LIBRARY = """
+import json, os, pathlib
+
+class Store:
+    def __init__(self, node):
+        self.folder = pathlib.Path(OUTSIDE if DEFECT == "outside" else node.data)
+        self.load()
+
+    def load(self):
+        file = self.folder / "sets"
+        return json.loads(file.read_text()) if file.exists() else {}
+
+    def read(self, key):
+        return self.load().get(key)
+
+    def add(self, key, element):
+        sets = self.load()
+        sets[key] = sorted({*sets.get(key, ()), element})
+        path = self.folder / ("sets" if DEFECT == "in place" else "new")
+        with open(path, "wb", 0 if DEFECT == "short write" else -1) as file:
+            file.write(json.dumps(sets).encode())
+            file.flush()
+            if DEFECT != "no sync":
+                os.fsync(file)
+        path.rename(self.folder / "sets")
+        if DEFECT not in ("no sync", "no sync of the folder"):
+            os.fsync(os.open(self.folder, os.O_RDONLY))
+"""
+
+
+@pytest.fixture
+def search(tmp_path, monkeypatch):
+    """Tries all states of a recording of two writes, so that no result depends on the time."""
+    lives = [(WRITE, READ, STOP), (START, WRITE, READ)]
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
+
+    def run(defect, errors=None):
+        monkeypatch.setattr(cases, "ERRORS", errors or {})
+        file = tmp_path / "store.py"
+        file.write_text(f"DEFECT, OUTSIDE = {defect!r}, {str(tmp_path)!r}\n{LIBRARY}")
+        options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
+        spec = spec_from({**options, "time-limit": 500, "operation-timeout": 30, "seed": 1})
+        return run_quietly(prepare(spec), tmp_path / "runs")
+
+    return run
+
+
+def figures(record):
+    (result,) = (result for result in record.results if result.checker == CRASH_STATES)
+    return {name: thaw(value) for name, value in result.figures.items()}
+
+
+def causes(record):
+    return [finding["cause"] for finding in figures(record)["findings"]]
+
+
+def test_a_correct_store_survives_all_states_and_errors(search):
+    record = search("none", {"write": ("short-then-full",), "rename": ("io-error",)})
+    assert record.ending.exit_code is ExitCode.VALID, record.ending
+    assert figures(record)["tried"] > figures(record)["errors"] > 0
+
+
+def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
+    record = search("in place")
+    assert record.ending.exit_code is ExitCode.VIOLATION
+    assert "a kill during the load" in causes(record)
+    assert 'id="crash"' in reports.write(record, record.folder).read_text()
+    again = run_quietly(replace(prepare_again(record.plan), replays=record), tmp_path / "again")
+    assert causes(again) == causes(record)[:1]
+    command = ["env", f"TMPDIR={tmp_path}", "unshare", "-rn", "sh", record.folder / START_FILE]
+    started = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+    assert "JSONDecodeError" in started.stderr
+
+
+def test_an_ignored_short_write_is_found(search):
+    assert causes(search("short write", {"write": ("short",)})) == ["a failed write of new"]
+
+
+@pytest.mark.soak  # A sync by any other program on the machine saves the data.
+@pytest.mark.parametrize(
+    ("defect", "cause"),
+    [("no sync", NEVER_SYNCS), ("no sync of the folder", "a missing sync of the data folder")],
+)
+def test_a_missing_sync_is_one_finding(search, defect, cause):
+    assert causes(search(defect)) == [cause]
+
+
+def test_data_outside_the_folder_gives_no_verdict(search):
+    record = search("outside")
+    assert record.ending.exit_code is ExitCode.INADEQUATE
+    assert not figures(record)["tried"]
