@@ -108,7 +108,11 @@ class Recording:
                 for kind, pattern, losses in self._candidates(position, near):
                     for variant, loss in enumerate(losses):
                         state = position, kind, pattern, variant
-                        here.setdefault(total ^ states.difference(tree, loss), state)
+                        files = total ^ states.difference(tree, loss)
+                        if here.setdefault(files, state)[1:3] == (UNSYNCED, "") and (
+                            kind == NAMES and pattern
+                        ):
+                            here[files] = state  # It names the folder whose sync is missing.
                 latest |= here
                 for change in changes[position : position + 1]:
                     cut = position, CUT_WRITE, pattern_of(change.path)
@@ -166,7 +170,10 @@ class Recording:
         changes, tree = self._named(log), self._tree
         moments = [change.moment for change in changes]
         with self._visit(changes, state[0]):
-            steps = [step.moment for file in tree.dirty for step in file.unsynced]
+            # Files that are removed for good do not matter.
+            revived = {entry.old for change in tree.journal for entry in change.entries}
+            files = [file for file in tree.dirty if file.names or file in revived]
+            steps = [step.moment for file in files for step in file.unsynced]
             steps += [change.moment for change in tree.journal]
             loss = self._loss(state, spared)
             remains = loss.remains(tree).values()
@@ -176,8 +183,8 @@ class Recording:
             Counter(bisect_left(moments, moment) for moment in group) for group in (steps, undone)
         )
         fates = dict.fromkeys(at_risk, "kept")
-        for index, count in lost.items():
-            fates[index] = "partly kept" if loss.tear or count < at_risk[index] else "lost"
+        for index in lost.keys() & at_risk.keys():
+            fates[index] = "partly kept" if loss.tear or lost[index] < at_risk[index] else "lost"
         if state[1] == CUT_WRITE:
             fates[state[0]] = "partly kept"
         return sorted(fates.items())

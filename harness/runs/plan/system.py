@@ -82,7 +82,7 @@ class System(Hosting):
     Attributes:
         spec: the options, with all that follows from them without a look at a machine.
         caller: the class or the command of ``--client``, or an empty text.
-        callable: the same, but for an embedded class its proxy.
+        callable: the same, or the proxy of an embedded class.
         application: the user's own operations, if they are the workload.
     """
 

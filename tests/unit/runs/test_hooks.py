@@ -25,6 +25,7 @@ NO_HOOKS = {
     "strerror",
     "SQL drivers": "autocommit cursor dbapi_connection lastrowid paramstyle prepare_threshold "
     "raw_connection rowcount",
+    "embedded classes and connections": "driver_modules shared",
     "parts that only some clusters have": "client_network clocks dial disks hidden network request",
     "declared members": "columns description functions model name pid statuses transaction watch",
 }
