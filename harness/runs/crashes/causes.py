@@ -9,7 +9,7 @@ from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.timeline import END, STOP, Timeline
 
 NEVER_SYNCS = "the system never syncs its writes"
-UNFINISHED = "an interrupted first start"
+UNFINISHED = "a fault before the first write"
 
 
 def is_orderly(life: Timeline) -> bool:
@@ -46,12 +46,12 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
     lives = last.lineage()[1:]
     if not syncs and any(timeline.life.loses_power for timeline in lives):
         return NEVER_SYNCS
-    if last.ready_ns is None or (last.ready_ns and last.failure.result.checker == LIVENESS):
+    if lives and last.failure.result.checker == LIVENESS and not last.acknowledged():
         return UNFINISHED
     for error in (timeline.life.error for timeline in lives if timeline.life.error):
         verb, _, pattern = error.name.partition(" ")
         return f"a failed {verb} of {pattern}"
-    for timeline in lives:
+    for timeline in reversed(lives):  # An earlier loss may only have prepared the last one.
         _, kind, pattern, _ = timeline.life.state
         again = "" if timeline is last else ", and a second crash"
         if kind in (UNSYNCED, NAMES):

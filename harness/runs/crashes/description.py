@@ -12,8 +12,7 @@ from harness.core.crash_findings import CrashFinding, Incident, Line
 from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, NAMES, UNSYNCED, FileOperation
 from harness.core.effects import Effect, EffectSpan
 from harness.core.faults import FaultRecord, Proof
-from harness.core.operations import Complete, Event, Invoke, Outcome
-from harness.core.steps import only_reads
+from harness.core.operations import Complete, Event, Invoke
 from harness.core.verdict import CheckResult
 from harness.reports.words import counted, shorten
 from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, is_orderly, place
@@ -95,6 +94,8 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
             incidents.append(_crash(before, life, files, fates))
             kinds.add(state.kind)
             lost = [files[index] for index, fate in fates.items() if fate != "kept"]
+            if state.kind != KILL:  # The cause is named after the last loss.
+                advice, unsynced = [], []
             if state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED):
                 needed = _needed_syncs(lost) if not state.file else [(state.kind, state.file)]
                 advice.append(f"Missing: a sync of {' or '.join(place(*sync) for sync in needed)}.")
@@ -144,7 +145,7 @@ def _assumptions(last: Timeline, cause: str, kinds: set[str]) -> Iterator[str]:
     if mapped and kinds <= {KILL, CUT_WRITE} and any(life.life.state[0] != END for life in lives):
         yield f"It may need a power loss, because a kill keeps the mapped pages of {min(mapped)}."
     if cause == UNFINISHED:
-        yield "Nothing had been acknowledged before. To leave out the first start, pass --settled."
+        yield "No data was at stake. With --settled, the first start is left out."
 
 
 def _crash(
@@ -186,11 +187,7 @@ def _lines(
     life: Timeline, files: Mapping[int, FileOperation], fates: Mapping[int, str], until_ns: int
 ) -> Iterator[Line]:
     """File operations, and the acknowledgements between them."""
-    writes = [
-        (call.end or 0, shorten(call.words(), 40))
-        for call in life.operations
-        if call.outcome is Outcome.OK and not only_reads(call.call)
-    ]
+    writes = [(call.end or 0, shorten(call.words(), 40)) for call in life.acknowledged()]
     for index, following in zip(fates, [*[*fates][1:], None], strict=False):
         yield _line(files[index], fates[index])
         if following is not None and following > index + 1:

@@ -13,8 +13,19 @@ from harness.agent.disk.points import point_name
 from harness.core.crash_findings import DiskError
 from harness.core.crash_states import CUT_WRITE, KILL, CrashState, FileOperation
 from harness.core.events import RunEvent
-from harness.core.operations import FIRST_FINAL, Call, Complete, Event, History, Invoke, operation
+from harness.core.operations import (
+    FIRST_FINAL,
+    Call,
+    Complete,
+    Event,
+    History,
+    Invoke,
+    Operation,
+    Outcome,
+    operation,
+)
 from harness.core.protocols import Workload
+from harness.core.steps import only_reads
 from harness.core.verdict import CheckResult
 from harness.engine.journal import Journal
 
@@ -135,6 +146,11 @@ class Timeline(Journal):
 
     def history(self) -> History:
         return History(tuple(sorted(self.operations, key=attrgetter("index"))))
+
+    def acknowledged(self) -> list[Operation]:
+        """The changes that have succeeded."""
+        done = (call for call in self.operations if call.outcome is Outcome.OK)
+        return [call for call in done if not only_reads(call.call)]
 
     def lineage(self) -> list[Timeline]:
         """All lives, from the first to this one."""
