@@ -53,6 +53,7 @@ def search(tmp_path, monkeypatch):
     """Tries all states of a recording of two writes, so that no result depends on the time."""
     lives = [(WRITE, READ, STOP), (START, WRITE, READ)]
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
+    monkeypatch.setattr("harness.runs.crashes.lives.SHORTEST_WAIT_S", 30)
 
     def run(defect, errors=None):
         monkeypatch.setattr(cases, "ERRORS", errors or {})

@@ -177,7 +177,7 @@ def _error(life: Timeline) -> Iterator[Incident]:
     failed = [position for position, change in enumerate(life.files) if change.has_failed]
     if life.life.error and failed:
         shown = range(len(life.files))[max(0, failed[0] - EARLIER) :][:SHOWN]
-        fates = {position: "failed" if position in failed else "done" for position in shown}
+        fates = dict.fromkeys(shown, "done")
         lines = _lines(life, dict(enumerate(life.files)), fates, life.time_of(shown.stop))
         words = f"The operation “{life.point(failed[0])}” {_ERRORS[life.life.error.how]}."
         yield Incident(words, tuple(lines))
@@ -200,6 +200,7 @@ def _lines(
 
 
 def _line(change: FileOperation, fate: str) -> Line:
+    fate = "failed" if change.has_failed else fate
     return Line(_text(f"{change.verb} {change.detail}"), _text(change.path) or ".", fate)
 
 
