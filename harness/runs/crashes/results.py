@@ -56,7 +56,7 @@ def store(
         states = max(1, tally.failed[cause])
         listed.append({"cause": cause, "sentence": sentence, "folder": path, "states": states})
     _write(runner, tally.findings[causes[0]] if causes else runner.recording(), folder, done)
-    done.crashes = _summary(tally, freeze(listed))
+    done.crashes = _summary(tally, freeze(listed), is_named="nemeses" in runner.run.plan.spec.given)
 
 
 def _rank(cause: str, finding: Outline) -> tuple[bool, int]:
@@ -85,7 +85,8 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
         done.liveness = timeline.failure
 
 
-def _summary(tally: Tally, listed: Value) -> CheckResult:
+def _summary(tally: Tally, listed: Value, *, is_named: bool) -> CheckResult:
+    """A search that a suite has chosen need not reach most points, because later ones continue."""
     reason = f"tried {tally.tried:,} of {counted(tally.states, 'crash state')}"
     if tally.points:
         reason += f" at {len(+tally.points):,} of {counted(len(tally.points), 'point')}"
@@ -101,6 +102,10 @@ def _summary(tally: Tally, listed: Value) -> CheckResult:
         doubt = doubt or (remarks[-1] if undecided > MOST_UNDECIDED * tally.tried else "")
     if not doubt and tally.tried < min(FEWEST_STATES, tally.states or 1):
         doubt = f"there was time for only {counted(tally.tried, 'crash state')}. Raise --time-limit"
+    if not doubt and is_named and 2 * len(+tally.points) < len(tally.points):
+        doubt = f"the search {reason}. Raise --time-limit, so that it reaches half of the points"
+    if not doubt and tally.tried + tally.skipped + undecided < tally.states:
+        remarks.append("To try the other states, raise --time-limit.")
     figures = {
         "tried": tally.tried,
         "states": tally.states,
