@@ -88,7 +88,10 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
 def test_every_value_of_later_formats_is_read(samples, monkeypatch):
     monkeypatch.chdir(samples)
     # Only nodes on other machines have clock readings.
-    assert STORED.keys() - {path.name for path in samples.rglob("*")} == {"clock-readings.jsonl"}
+    assert STORED.keys() - {path.name for path in samples.rglob("*")} == {
+        "clock-readings.jsonl",
+        "crash.json",
+    }
     then = json.loads(Path("later.json").read_text())
     assert all(then.values()) and all(then["statements"].values())
     assert list(differences(then, describe_later())) == []
