@@ -87,7 +87,7 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.parametrize("samples", WITH_LATER_FORMATS, indirect=True, ids=lambda path: path.name)
 def test_every_value_of_later_formats_is_read(samples, monkeypatch):
     monkeypatch.chdir(samples)
-    # Only nodes on other machines have clock readings.
+    # Only nodes on other machines have clock readings. No release has crash.json yet.
     assert STORED.keys() - {path.name for path in samples.rglob("*")} == {
         "clock-readings.jsonl",
         "crash.json",
