@@ -41,6 +41,8 @@ _INVALID_INODE, _INVALID_ENTRY = -2, -3
 """Notifications are replies to no request, with these codes in place of the error."""
 _REPLACE_FILES = {"lose_power", "wipe", "damage", "repair", "restore", "record", "return_to"}
 """The requests of the agent after which the kernel's caches can be wrong."""
+_HANDLES = {Op.OPEN, Op.RELEASE, Op.OPENDIR, Op.RELEASEDIR}
+"""The most frequent requests. They change no file, and no fault hits them."""
 _REQUEST_HEADER = struct.Struct("=4xIQQIII4x")
 _REPLY_HEADER = struct.Struct("=IiQ")
 
@@ -91,7 +93,11 @@ class Mount:
 
     def _handle(self, request: Request) -> None:
         opcode, operations = request.opcode, self._operations
-        if opcode == Op.INTERRUPT:
+        if opcode in _HANDLES:
+            self._reply(request.unique, operations.answer(request))
+        elif opcode == Op.FSYNC and operations.is_idle(request):
+            self._reply(request.unique)
+        elif opcode == Op.INTERRUPT:
             self._interrupt(request.fields("Q")[0])
         elif opcode in (Op.FORGET, Op.BATCH_FORGET):
             operations.forget(request)

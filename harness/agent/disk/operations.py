@@ -121,6 +121,11 @@ class Operations:
             raise OSError(errno.ENOSYS, "not supported")
         return method(self.inodes[request.number or ROOT], request) or b""
 
+    def is_idle(self, sync: Request) -> bool:
+        """Whether the sync of a file can succeed without any effect."""
+        recording, file = self._disk.recording, self.inodes[sync.number]
+        return bool(recording and not self._failed and recording.omits_sync(file))
+
     def stalls_at(self, request: Request) -> bool:
         """Whether the server stalls at this request (:mod:`harness.agent.disk.stalls`)."""
         # A process cannot die before the kernel has written its mapped pages.

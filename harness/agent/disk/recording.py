@@ -69,6 +69,17 @@ class Recording:
             ]
             change.at_ns = self.log[start].at_ns
 
+    def omits_sync(self, file: Inode) -> bool:
+        """Whether a sync would only follow another one, and save nothing.
+
+        Some servers sync all their files at each start. These syncs are no points.
+        """
+        return (
+            not file.unsynced
+            and bool(self.log and self.log[-1].verb == "sync" and not self.log[-1].has_failed)
+            and not self._tree.names_at_risk(file)
+        )
+
     def end_set_up(self, first: int) -> None:
         """Makes the operations before a position durable from there on."""
         if first > self._first and not self._is_full:
@@ -94,7 +105,7 @@ class Recording:
         kills: list[State] = []
         latest: dict[int, State] = {}
         shares: dict[Inode, int] = {}
-        total = 0
+        total, sampled = 0, _sampled(changes, since, until)
         with self._visit(changes, min(since, until)):
             changed = self._inodes
             for position in range(since, until + 1):
@@ -105,7 +116,8 @@ class Recording:
                 kills.append((position, KILL, "", 0))
                 here = {total: kills[-1]}
                 near = changes[max(0, position - 1) : position + 1] if position < until else []
-                for kind, pattern, losses in self._candidates(position, near):
+                is_due = position in sampled or len(tree.dirty) + len(tree.journal) <= _CHEAP
+                for kind, pattern, losses in self._candidates(position, near) if is_due else ():
                     for variant, loss in enumerate(losses):
                         state = position, kind, pattern, variant
                         files = total ^ states.difference(tree, loss)
@@ -241,6 +253,16 @@ class Recording:
     def _restore(self, snapshot: Snapshot) -> None:
         self._tree.restore(snapshot)
         self._inodes = set(snapshot.copies)
+
+
+def _sampled(log: Sequence[Change], since: int, until: int) -> set[int]:
+    """A few positions of each point. Only these get power losses while many files are at risk."""
+    points: dict[object, list[int]] = {}
+    for position in range(since, until):
+        near = log[max(0, position - 1) : position + 1]
+        point = tuple((change.verb, pattern_of(change.path)) for change in near)
+        points.setdefault(point, []).append(position)
+    return {until}.union(*(states.sample(positions, states.FEW) for positions in points.values()))
 
 
 def _operation(change: Change) -> tuple[object, ...]:

@@ -22,14 +22,14 @@ KILL, CUT_WRITE, UNSYNCED, NAMES = "kill", "cut write", "unsynced", "names"
 POWER_KINDS = UNSYNCED, NAMES, "tail", "zeros", "reordered", "torn"
 WORST = 0.7
 """The probability that a random power loss keeps no unsynced data, and all names or none."""
-_FEW = 4
+FEW = 4
 _MANY = 16
 _Item = TypeVar("_Item")
 
 pattern_of = functools.lru_cache(1 << 12)(points.pattern_of)
 
 
-def _sample(items: Sequence[_Item], count: int) -> Sequence[_Item]:
+def sample(items: Sequence[_Item], count: int) -> Sequence[_Item]:
     """At most ``count`` items at equal distances, with the first and the last one."""
     if len(items) <= count:
         return items
@@ -39,7 +39,7 @@ def _sample(items: Sequence[_Item], count: int) -> Sequence[_Item]:
 def cuts(write: Change) -> Sequence[int]:
     """After how many bytes a kill can end a write. The kernel always finishes a mapped one."""
     sizes = range(BLOCK - write.at % BLOCK, len(write.data), BLOCK)
-    return () if write.is_mapped else _sample(sizes, _MANY)
+    return () if write.is_mapped else sample(sizes, _MANY)
 
 
 def files_at_risk(tree: Tree) -> dict[str, list[Inode]]:
@@ -55,7 +55,7 @@ def name_losses(tree: Tree) -> dict[str, list[Loss]]:
     """The losses of the kind ``NAMES``, by the pattern of the folder with the first lost change."""
     groups: dict[str, list[Loss]] = {}
     allocated = {file: file.last_allocation() for file in tree.dirty if tree.journal}
-    for change in (*_sample(tree.journal[:-_MANY], _FEW), *tree.journal[-_MANY:])[::-1]:
+    for change in (*sample(tree.journal[:-_MANY], FEW), *tree.journal[-_MANY:])[::-1]:
         # A file that loses its growth also loses later overwrites, or else it would be reordered.
         end = change.moment - 1
         loss = Loss({file for file in allocated if allocated[file] > end}, end, journal=end)
@@ -76,28 +76,28 @@ def data_losses(kind: str, files: Sequence[Inode], tree: Tree | None = None) -> 
             yield Loss(hit, 0, 0, 0)
         yield Loss(hit, 0, 0)
         if not tree and len(files) > 1:
-            yield from (Loss([file], 0, 0) for file in _sample(files, _FEW))
+            yield from (Loss([file], 0, 0) for file in sample(files, FEW))
         ends = {step.moment for step in steps if not step.size}
-        ends.update(change.moment for change in _sample(tree.journal if tree else (), _MANY))
-        yield from (Loss(hit, 0, 0, moment - 1) for moment in _sample(sorted(ends), _FEW))
+        ends.update(change.moment for change in sample(tree.journal if tree else (), _MANY))
+        yield from (Loss(hit, 0, 0, moment - 1) for moment in sample(sorted(ends), FEW))
     elif kind == "tail":
-        for moment in _sample(moments[1:], _FEW if tree else _MANY):
+        for moment in sample(moments[1:], FEW if tree else _MANY):
             yield Loss(hit, moment, moment, moment if tree else ALL)
     elif kind == "zeros":
-        yield from (Loss(hit, moment) for moment in _sample(moments, _FEW))
+        yield from (Loss(hit, moment) for moment in sample(moments, FEW))
     elif kind == "torn":
         yield from _tears(files)
     elif kind == "reordered" and moments:
         yield Loss(hit, growth=0, journal=0 if tree else ALL)
         pages = [*{(file, step.page): 0 for file in files for step in file.unsynced if step.size}]
-        for page in () if tree else _sample(pages, _MANY):
+        for page in () if tree else sample(pages, _MANY):
             yield Loss([page[0]], pages={page: 0})
             yield Loss(hit, 0, pages={page: ALL}, end=(page[1] + 1) * BLOCK)
-        if len(pages) == _FEW:  # Only the pairs are missing from all subsets.
+        if len(pages) == FEW:  # Only the pairs are missing from all subsets.
             for pair in itertools.combinations(pages, 2):
                 yield Loss(hit, pages=dict.fromkeys(pair, 0))
         rng = random.Random(moments[-1])
-        for _ in range(_FEW):
+        for _ in range(FEW):
             versions = {page: rng.choice((0, ALL, rng.choice(moments))) for page in pages}
             growth, journal = (rng.choice((ALL, rng.choice(moments))) for _ in range(2))
             yield Loss(hit, ALL, growth, journal if tree else ALL, versions)
@@ -107,11 +107,11 @@ def _tears(files: Sequence[Inode]) -> Iterator[Loss]:
     # A new block becomes a part of its file only after it was written completely.
     last = {(file, step.page): step for file in files for step in file.unsynced}
     places = [place for place, step in last.items() if step.size and step.old]
-    for file, page in _sample(places, _FEW):
+    for file, page in sample(places, FEW):
         step, new = last[file, page], file.content.blocks[page]
         sectors = (slice(at, at + SECTOR) for at in range(0, BLOCK, SECTOR))
         changed = [part.start for part in sectors if step.old and step.old[part] != new[part]]
-        for at in _sample(changed[1:], 3):
+        for at in sample(changed[1:], 3):
             for tear in slice(0, at), slice(at, BLOCK):
                 yield Loss([file], pages={(file, page): step.moment - 1}, tear=tear)
 

@@ -234,12 +234,14 @@ class Tree:
         self._save_pages(inode, until)
         if saved := {
             change
-            for change in self.journal
-            for folder, _, old, new in change.entries
-            if inode is folder or inode is old or inode is new
+            for change in self.names_at_risk(inode)
             if change.moment <= named or (change.initial and change.moment <= until)
         }:
             self.save_names(saved, inode)
+
+    def names_at_risk(self, inode: Inode) -> list[Change]:
+        """The changes of the journal that concern the names or the entries of an inode."""
+        return [change for change in self.journal for entry in change.entries if inode in entry]
 
     def save_names(self, changes: Collection[Change], synced: Inode) -> None:
         """Saves changes of the journal, and the earlier ones without which they are impossible."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 
 from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.rng import derive
@@ -156,11 +157,15 @@ class Search:
 
     async def _list_recovery(self, case: Case, life: Timeline) -> None:
         """Adds the crashes inside a recovery, if it has passed points that are new."""
-        positions = range(len(life.files))
-        new = [at for at in positions if Group(life.point(at), KILL, "") not in self._queue]
-        new = [at for at in new if life.activity(at) != FIRST_START]
-        if new:
-            states = await self._states(life, new[0], min(new[-1] + 1, len(life.files)))
+
+        def is_new(position: int) -> bool:
+            group = Group(life.point(position), KILL, "")
+            return group not in self._queue and group.family != FIRST_START
+
+        for new in (
+            [*span] for are_new, span in groupby(range(len(life.files)), is_new) if are_new
+        ):
+            states = await self._states(life, new[0], new[-1] + 1)
             cases = self._crashes(life, states, Case(case.base, case.lives[:1]))
             self._add([(group, more) for group, more in cases if group not in self._queue])
             self._skip_known()
