@@ -2,20 +2,24 @@
 
     python -m tests.ordinary_user FOLDER… -- COMMAND
 
-The user can use Docker, and reach the folders even if they are in root's home. For this, a folder
+The user can use Docker and FUSE, and reach the folders even if they are in root's home. A folder
 that the user may not enter is replaced by an open one, in a private mount namespace.
 """
 
 from __future__ import annotations
 
 import os
+import stat
+import subprocess
 import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from harness.agent import linux
 
 NOBODY = 65534
 BIND = 0x1000
+FUSE = Path("/dev/fuse")
 DOCKER = Path("/var/run/docker.sock")
 
 
@@ -25,6 +29,16 @@ def as_ordinary_user(command: list[str], *folders: Path) -> list[str]:
         return command
     needed = (sys.base_prefix, sys.prefix, Path(__file__).parents[1], *folders)
     return [sys.executable, "-m", __name__, *map(str, needed), "--", *command]
+
+
+def _give_own_fuse() -> None:
+    """Distributions let all users open the device, but a machine without udev does not."""
+    with TemporaryDirectory() as folder:
+        linux.mount("own", folder, "tmpfs", 0)
+        os.mknod(device := f"{folder}/fuse", stat.S_IFCHR | 0o600, FUSE.stat().st_rdev)
+        os.chown(device, NOBODY, NOBODY)
+        linux.mount(device, str(FUSE), "none", BIND)
+        subprocess.run(["umount", folder], check=True)
 
 
 def main(arguments: list[str]) -> None:
@@ -41,6 +55,8 @@ def main(arguments: list[str]) -> None:
         if not folder.exists():
             folder.mkdir(parents=True)
             linux.mount(f"/proc/self/fd/{descriptor}", str(folder), "none", BIND | linux.MS_REC)
+    if FUSE.exists() and not FUSE.stat().st_mode & stat.S_IWOTH:
+        _give_own_fuse()
     os.chdir(Path.cwd())
     os.setgroups([DOCKER.stat().st_gid] if DOCKER.exists() else [])
     os.setgid(NOBODY)

@@ -355,6 +355,11 @@ class RunSpec:
         return bool(self.hosts or self.kubernetes)
 
     @property
+    def promised_recovery_s(self) -> float | None:
+        """The value of ``--recovery-timeout``, if the user has set it."""
+        return self.recovery_timeout_s if "recovery_timeout_s" in self.given else None
+
+    @property
     def is_embedded(self) -> bool:
         """Whether the system is a library that runs inside a node."""
         return bool(self.embedded) or "{data}" in self.sql.partition(":///")[2].partition("?")[0]

@@ -186,9 +186,7 @@ def load_evidence(folder: Path, record: RunRecord | None = None) -> Evidence:
         election_ms=max(plan.spec.election_timeout_ms if plan else (), default=300),
         isolation=plan.spec.isolation if plan else "",
         clocks=record.machine_clocks,
-        promised_recovery_s=plan.spec.recovery_timeout_s
-        if plan and "recovery_timeout_s" in plan.spec.given
-        else None,
+        promised_recovery_s=plan.spec.promised_recovery_s if plan else None,
         rehearsal=load_rehearsal(folder),
     )
 

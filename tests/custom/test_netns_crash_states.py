@@ -1,6 +1,7 @@
 """crash:every on a small store with one defect at a time."""
 
 import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
@@ -15,6 +16,8 @@ from harness.runs.crashes.timeline import READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
+from harness.store import load_run
+from tests.ordinary_user import as_ordinary_user
 
 pytestmark = pytest.mark.netns
 
@@ -33,19 +36,49 @@ class Store:
     def read(self, key):
         return self.load().get(key)
 
+    def send(self, key, value):
+        self.add(key, value)
+        return len(self.read(key)) - 1
+
+    def poll(self, key, offset):
+        return [*enumerate(self.read(key) or ())][offset:]
+
     def add(self, key, element):
+        if DEFECT == "scratch":
+            with open(self.folder / "scratch", "wb") as scratch:
+                scratch.truncate(element + 1)
         sets = self.load()
         sets[key] = sorted({*sets.get(key, ()), element})
         path = self.folder / ("sets" if DEFECT == "in place" else "new")
         with open(path, "wb", 0 if DEFECT == "short write" else -1) as file:
             file.write(json.dumps(sets).encode())
             file.flush()
-            if DEFECT != "no sync":
+            if DEFECT not in ("no sync", "scratch"):
                 os.fsync(file)
         path.rename(self.folder / "sets")
         if DEFECT not in ("no sync", "no sync of the folder"):
             os.fsync(os.open(self.folder, os.O_RDONLY))
 """
+ON_CORES = """
+from dataclasses import replace
+from pathlib import Path
+from harness.runs.crashes import cases, runner
+from harness.runs.execute import run_quietly
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+
+cases.ERRORS, runner.recorded_lives = dict(), lambda *_: [("write", "stop"), ("start", "read")]
+if __name__ == "__main__":
+    for jobs in 1, 2:
+        run_quietly(replace(prepare(spec_from({})), jobs=jobs), Path(str(jobs)))
+"""
+
+
+def options(folder, defect):
+    file = folder / "store.py"
+    file.write_text(f"DEFECT, OUTSIDE = {defect!r}, {str(folder)!r}\n{LIBRARY}")
+    limits = {"time-limit": 500, "operation-timeout": 30, "seed": 1}
+    return {"embedded": str(file), "workload": "set", "nemesis": "crash:every", **limits}
 
 
 @pytest.fixture
@@ -55,13 +88,9 @@ def search(tmp_path, monkeypatch):
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
     monkeypatch.setattr("harness.runs.crashes.lives.SHORTEST_WAIT_S", 30)
 
-    def run(defect, errors=None):
+    def run(defect, errors=None, **more):
         monkeypatch.setattr(cases, "ERRORS", errors or {})
-        file = tmp_path / "store.py"
-        file.write_text(f"DEFECT, OUTSIDE = {defect!r}, {str(tmp_path)!r}\n{LIBRARY}")
-        options = {"embedded": str(file), "workload": "set", "nemesis": "crash:every"}
-        spec = spec_from({**options, "time-limit": 500, "operation-timeout": 30, "seed": 1})
-        return run_quietly(prepare(spec), tmp_path / "runs")
+        return run_quietly(prepare(spec_from(options(tmp_path, defect) | more)), tmp_path / "runs")
 
     return run
 
@@ -85,6 +114,7 @@ def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
     record = search("in place")
     assert record.ending.exit_code is ExitCode.VIOLATION
     assert "a kill during the load" in causes(record)
+    assert "file sets empty" in record.crash.advice[0]
     assert 'id="crash"' in reports.write(record, record.folder).read_text()
     again = run_quietly(replace(prepare_again(record.plan), replays=record), tmp_path / "again")
     assert causes(again) == causes(record)[:1]
@@ -100,10 +130,31 @@ def test_an_ignored_short_write_is_found(search):
 @pytest.mark.soak  # A sync by any other program on the machine saves the data.
 @pytest.mark.parametrize(
     ("defect", "cause"),
-    [("no sync", NEVER_SYNCS), ("no sync of the folder", "a missing sync of the data folder")],
+    [
+        ("no sync", NEVER_SYNCS),
+        ("no sync of the folder", "a missing sync of the data folder"),
+        ("scratch", "a missing sync of sets"),
+    ],
 )
 def test_a_missing_sync_is_one_finding(search, defect, cause):
     assert causes(search(defect)) == [cause]
+
+
+def test_a_correct_log_survives_all_states(search):
+    record = search("none", workload="log")
+    assert not causes(record)
+    assert figures(record)["tried"] == figures(record)["states"] > 0
+
+
+def test_an_ordinary_user_searches_on_two_cores(tmp_path):
+    """Each core has its own recording of the same length. So two list more states than one."""
+    tmp_path.chmod(0o777)
+    (tmp_path / "main.py").write_text(ON_CORES.format(options(tmp_path, "none")))
+    command = as_ordinary_user(["env", "-C", str(tmp_path), sys.executable, "main.py"], tmp_path)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert not done.returncode, done.stderr
+    one, two = (figures(load_run(tmp_path / jobs / "latest")) for jobs in "12")
+    assert two["tried"] == two["states"] > one["states"] > 0
 
 
 def test_data_outside_the_folder_gives_no_verdict(search):

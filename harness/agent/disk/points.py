@@ -1,4 +1,4 @@
-"""Names the places between a server's file operations, and orders the visits to them.
+"""Names the places between a server's file operations.
 
 Names have no counters or ids, so they are the same in the next run.
 """
@@ -27,8 +27,3 @@ def point_name(operation: str, previous: str = "", activity: str = "") -> str:
     """The point before an operation: ``rename a.tmp, after sync a.tmp, during compact()``."""
     parts = operation, previous and f"after {previous}", activity and f"during {activity}"
     return ", ".join(filter(None, parts))
-
-
-def priority(visits: int, occurrences: int) -> tuple[int, int]:
-    """The sort key of a point. The least visited ones come first, and among them the rarest."""
-    return visits, occurrences

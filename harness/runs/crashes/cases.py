@@ -8,7 +8,6 @@ from random import Random
 from typing import NamedTuple
 from zlib import crc32
 
-from harness.agent.disk.points import priority
 from harness.core.crash_findings import DiskError
 from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, UNSYNCED, CrashState
 from harness.runs.crashes.timeline import (
@@ -139,13 +138,9 @@ class Queue:
     def take(self) -> tuple[Group, Case]:
         """The next case. A group's first one is its latest, because that has most data to lose."""
 
-        def order(group: Group) -> tuple[int, float, tuple[int, int]]:
+        def order(group: Group) -> tuple[float, ...]:
             visits = self.visits[group.point] + self._earlier.get(group.point, 0)
-            return (
-                self._spent[group.family],
-                self._turns[group],
-                priority(visits, self._sizes[group]),
-            )
+            return self._spent[group.family], self._turns[group], visits, self._sizes[group]
 
         cases = self._cases[group := min(self._cases, key=order)]
         case = cases.pop(-1 if self._turns[group] < 1 else self._rng.randrange(len(cases)))

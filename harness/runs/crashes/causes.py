@@ -6,17 +6,10 @@ from harness.agent.disk.points import pattern_of
 from harness.core.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import finding
 from harness.engine.recovery import LIVENESS
-from harness.runs.crashes.timeline import END, STOP, Timeline
+from harness.runs.crashes.timeline import END, Timeline
 
 NEVER_SYNCS = "the system never syncs its writes"
 UNFINISHED = "a fault before the first write"
-
-
-def is_orderly(life: Timeline) -> bool:
-    """Whether a life follows a complete shutdown, and nothing was lost."""
-    state, before = life.life.state, life.parent
-    has_ended = before and state.position in (END, len(before.files)) and state.kind == KILL
-    return not before or bool(has_ended and before.steps[-1][1] == STOP)
 
 
 def place(kind: str, pattern: str) -> str:

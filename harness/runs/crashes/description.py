@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from io import BytesIO
 from itertools import pairwise
 from pathlib import PurePosixPath
 
 from harness.agent.disk.points import pattern_of
 from harness.core.crash_findings import CrashFinding, Incident, Line
 from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, NAMES, UNSYNCED, FileOperation
-from harness.core.effects import Effect, EffectSpan
-from harness.core.faults import FaultRecord, Proof
+from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
 from harness.core.verdict import CheckResult
 from harness.reports.words import counted, shorten
-from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, is_orderly, place
+from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, place
 from harness.runs.crashes.lives import Server
 from harness.runs.crashes.timeline import END, Timeline
 
@@ -52,30 +53,10 @@ class Outline:
 
 def outline(last: Timeline) -> Outline:
     """The events of a timeline, with a fault for each end of the server."""
-    lives = enumerate(pairwise(last.lineage()), 1)
-    faults = [_fault(f"G{number}", before, life) for number, (before, life) in lives]
     output = "".join(text for _, text in last.output)
     failure = last.failure.result if last.failure else None
     return Outline(
-        last.origin_ns, last.ended_ns or last.now(), last.events, faults, output, failure
-    )
-
-
-def _fault(name: str, before: Timeline, life: Timeline) -> FaultRecord:
-    began_ns, state, nodes = max(0, life.cut_ns), life.life.state, (life.node,)
-    point = before.point(before.position_of(state))
-    effects, words = [Effect.DOWN], f"SIGKILL at “{point}”"
-    if is_orderly(life):
-        effects, words = [Effect.DOWN, Effect.SHUT_DOWN], "SIGTERM"
-    elif life.life.loses_power:
-        effects, words = [Effect.DOWN, Effect.POWER_LOST], f"power lost at “{point}”"
-    return FaultRecord(
-        *(name, "crash", began_ns, began_ns, life.began_ns, words),
-        resolved={"nodes": nodes, "point": point, "state": state.kind, "file": state.file},
-        bit=Proof(True, f"the disk had made {counted(life.offset - 1, 'operation')}"),
-        healed=Proof(True, "the server was started on these files"),
-        healing_ns=life.began_ns,
-        effects=tuple(EffectSpan(kind, nodes, (), began_ns, life.began_ns) for kind in effects),
+        last.origin_ns, last.ended_ns or last.now(), last.events, last.faults, output, failure
     )
 
 
@@ -84,7 +65,7 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
     disk, node = server.disk, server.node
     incidents, advice, unsynced = list[Incident](), list[str](), list[str]()
     files: dict[int, FileOperation] = {}
-    kinds = {KILL}
+    kinds, cut_off = {KILL}, list[FileOperation]()
     for before, life in pairwise(last.lineage()):
         state = before.in_log(life.life.state)
         files |= enumerate(before.files[: before.position_of(life.life.state) + 1], before.offset)
@@ -94,6 +75,10 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
             incidents.append(_crash(before, life, files, fates))
             kinds.add(state.kind)
             lost = [files[index] for index, fate in fates.items() if fate != "kept"]
+            since = min(
+                (index for index in fates if fates[index] != "kept"), default=state.position
+            )
+            cut_off += [change for index, change in files.items() if index >= since]
             if state.kind != KILL:  # The cause is named after the last loss.
                 advice, unsynced = [], []
             if state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED):
@@ -105,6 +90,9 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
     if any(life.life.error for life in last.lineage()):
         unsynced = []  # The sync is missing only after the error.
     await disk.return_to(node, before.log, state, server.spared)
+    data = await disk.archive(node)
+    if empty := _emptied(data, cut_off):
+        advice.insert(0, f"The crash left the file {empty} empty.")
     earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
     crash = CrashFinding(
         cause=cause,
@@ -121,7 +109,20 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
         is_set_up=last.ready_ns is not None and last.ready_ns <= last.cut_ns,
         seed=server.run.plan.spec.seed,
     )
-    return replace(outline(last), crash=crash, data=await disk.archive(node), unsynced=(*unsynced,))
+    return replace(outline(last), crash=crash, data=data, unsynced=(*unsynced,))
+
+
+def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> str:
+    """A file that is empty, although one of the changes writes it."""
+    written = set()
+    for change in changes:
+        if change.verb == "write":
+            written.add(change.path)
+        elif change.verb == "rename" and change.path in written:
+            written.add(change.detail.removeprefix("to "))
+    with tarfile.open(fileobj=BytesIO(archive)) as files:
+        empty = {file.name for file in files if file.isreg() and not file.size}
+    return _text(min(written & empty, default=""))
 
 
 def _needed_syncs(lost: Sequence[FileOperation]) -> list[tuple[str, str]]:
@@ -158,7 +159,7 @@ def _crash(
     when = f"{when} “{before.point(position)}”"
     if position == len(before.files):
         when = "after its last file operation"
-    did = "was shut down" if is_orderly(life) else did
+    did = "was shut down" if life.is_orderly else did
     sentence = f"{life.node} {did} {when}."
     harmed = [index for index, fate in sorted(fates.items()) if fate != "kept"]
     for fate in ("lost", "partly kept", "kept") if harmed else ():

@@ -26,6 +26,7 @@ from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, gr
 from harness.engine import PreparedRun
 from harness.engine.clients import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads import FinalReads
+from harness.engine.outdated_reads import outdated_reads
 from harness.engine.overload import OVERLOADED, Starvation
 from harness.engine.recovery import LIVENESS, START_PAUSE_S, STARTS
 from harness.runs.crashes.timeline import (
@@ -120,14 +121,14 @@ class _Steps:
         self.server, self.timeline, self.is_patient = server, timeline, patient
         self.cluster, self.node, self.target = server.cluster, server.node, server.run.target
         self.spec = spec = server.run.plan.spec
-        self.workload = timeline.advance(make_workload(spec, self.target))
+        self.workload = make_workload(spec, self.target)
         self.application = WorkloadTraits.of(self.workload).application
         self.clients: dict[int, tuple[int, Client]] = {}
         self.wait_s = spec.recovery_timeout_s
         if not patient or timeline.life.error:
             usual_s = max(median(times or [0]) for times in server.times_s.values())
             self.wait_s = min(self.wait_s, max(SHORTEST_WAIT_S, SLOWER * usual_s))
-        elif spec.is_embedded and "recovery_timeout_s" not in spec.given:
+        elif spec.is_embedded and spec.promised_recovery_s is None:
             self.wait_s = spec.operation_timeout_s  # A library has recovered when it is open.
         self.lines: list[str] = []
 
@@ -135,6 +136,8 @@ class _Steps:
         timeline = self.timeline
         try:
             with suppress(_Ended):
+                if not timeline.advance(self.workload):
+                    self._end("", "the workload does not repeat its calls with the same seed")
                 for step in timeline.life.steps:
                     if (error := timeline.life.error) and error.step == len(timeline.steps):
                         await self.server.disk.fail(self.node, error.name, error.skip, error.how)
@@ -151,7 +154,7 @@ class _Steps:
         if timeline.life.error and not timeline.failure:
             timeline.end_final_reads()
             with suppress(_Ended):
-                self._check(is_complete=False)
+                self._check()
 
     async def _make(self, step: str) -> None:
         self.timeline.end_final_reads()
@@ -238,7 +241,7 @@ class _Steps:
 
     async def _write(self, threads: Sequence[int], *, insists: bool = True) -> None:
         """Makes the workload's calls until a change has an answer."""
-        for draw in range(DRAWS):
+        for draw in range(DRAWS if insists else TURN * len(threads)):
             thread = threads[draw // TURN % len(threads)] % self.spec.concurrency
             if (call := self.workload.next(thread)) is None:
                 return
@@ -268,12 +271,16 @@ class _Steps:
         """Makes the final reads until all have an answer, and checks the history."""
         timeline, spec = self.timeline, self.spec
         may_lag = spec.promise != LINEARIZABLE or TXN in self.workload.functions
+        catches_up = bool(WorkloadTraits.of(self.workload).catch_up)
         while True:
-            await FinalReads(
+            if catches_up:  # It would continue after the reads of the last round.
+                self.workload = make_workload(spec, self.target)
+                timeline.advance(self.workload)
+            gave_up = await FinalReads(
                 *(self.cluster, self.target, self.workload, timeline, (self.node,)),
                 timeout_s=spec.operation_timeout_s,
                 lag_s=self.wait_s if may_lag and self.is_patient and not spec.is_embedded else 0,
-                recovery_s=self.wait_s,
+                recovery_s=spec.recovery_timeout_s if self.is_patient else self.wait_s,
                 reuse=True,
                 make_client=self.server.run.client,
                 is_stuck=True,
@@ -289,22 +296,32 @@ class _Steps:
                 await self._unserved("read", errors[0], is_judged=not self.application)
             await asyncio.sleep(FAILURE_PAUSE_S + self._step_s() / 2)
             timeline.end_final_reads()
-        self._check(may_lag=may_lag or bool(WorkloadTraits.of(self.workload).catch_up))
+        result = self._check(may_lag=may_lag or catches_up)
+        # Other histories without a verdict are only too short.
+        if result.verdict is Verdict.UNKNOWN and (
+            result.limit or gave_up or outdated_reads(timeline.operations)
+        ):
+            timeline.failure = Failure(result, self.is_patient or bool(result.limit))
+            raise _Ended
 
-    def _check(self, *, may_lag: bool = False, is_complete: bool = True) -> None:
+    def _check(self, *, may_lag: bool = False) -> CheckResult:
+        """Ends the life if its history has a violation. Otherwise returns the worst result."""
         evidence = Evidence(
             self.timeline.history(),
             (self.node,),
             self.workload.model,
+            faults=self.timeline.faults,
+            promised_recovery_s=self.spec.promised_recovery_s,
             isolation=self.spec.isolation,
             application=self.application,
             rehearsal=self.server.rehearsal,
         )
         results = run_checks(self.server.checkers, evidence, Limits())
         worst, _ = gravest(results) or (max(results, key=lambda result: result.verdict), None)
-        if worst.verdict is Verdict.INVALID or (is_complete and worst.limit):
+        if worst.verdict is Verdict.INVALID:
             self.timeline.failure = Failure(worst, self.is_patient or not may_lag)
             raise _Ended
+        return worst
 
     async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> None:
         if await self._has_exited():

@@ -206,12 +206,12 @@ class Runner:
         timeline = Timeline(life, "replay", server.node, self.run.plan.spec.concurrency)
         timeline.origin_ns -= max((fault.ended_ns or 0 for fault in then.faults), default=0)
         self.journal.origin_ns = timeline.origin_ns
-        timeline.ready_ns = 0 if crash.is_set_up else None
+        timeline.ready_ns, timeline.faults = 0 if crash.is_set_up else None, then.faults
         timeline.resume(
             sorted((*crash.calls, *crash.ends), key=attrgetter("index")), timeline.now()
         )
         await server.carry_out(timeline, patient=True)
-        self._replayed = again = replace(outline(timeline), faults=then.faults)
+        self._replayed = again = outline(timeline)
         tally.states = tally.tried = 1
         if again.failure and again.failure.verdict is Verdict.INVALID:
             tally.findings[crash.cause] = replace(again, crash=crash, data=data)

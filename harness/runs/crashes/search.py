@@ -10,6 +10,7 @@ from itertools import groupby
 from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.rng import derive
 from harness.core.verdict import Verdict
+from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.cases import LONG_LIFE, Case, Group, Queue, after_crash, with_errors
 from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, cause_of, signature
 from harness.runs.crashes.description import Outline, described, outline
@@ -186,7 +187,7 @@ class Search:
     async def _investigate(self, case: Case, last: Timeline) -> str:
         """Counts a failure under its cause. Returns the reason if the case has no verdict."""
         assert last.failure
-        if last.failure.result.verdict is not Verdict.INVALID:
+        if not _is_violation(last):
             return last.failure.result.reason
         if (cause := self._causes.get(seen := signature(last))) is None:
             # The disk keeps only the logs of the latest case, and a failure may not repeat.
@@ -228,8 +229,10 @@ class Search:
         if life.error or not parent:
             return [replace(life, error=None)]
 
-        def harshness(state: CrashState) -> tuple[bool, int]:
-            return state.kind != KILL and not state.file, kinds.index(state.kind)
+        def harshness(state: CrashState) -> tuple[bool, int, bool]:
+            # A lost truncation takes along the later growth of other files, which may be the cause.
+            may_spread = bool(state.kind == UNSYNCED and state.file and state.variant)
+            return state.kind != KILL and not state.file, kinds.index(state.kind), may_spread
 
         position = parent.position_of(life.state)
         states = sorted(await self._states(parent, position, position), key=harshness)
@@ -267,4 +270,8 @@ class Search:
 
 
 def _is_violation(timeline: Timeline) -> bool:
-    return bool(timeline.failure and timeline.failure.result.verdict is Verdict.INVALID)
+    """Data that is missing counts too, until a patient life has waited for it."""
+    if not timeline.failure:
+        return False
+    result, is_certain = timeline.failure
+    return result.verdict is Verdict.INVALID or not (is_certain or result.checker == LIVENESS)

@@ -12,7 +12,9 @@ from typing import NamedTuple
 from harness.agent.disk.points import point_name
 from harness.core.crash_findings import DiskError
 from harness.core.crash_states import CUT_WRITE, KILL, CrashState, FileOperation
+from harness.core.effects import Effect, EffectSpan
 from harness.core.events import RunEvent
+from harness.core.faults import FaultRecord, Proof
 from harness.core.operations import (
     FIRST_FINAL,
     Call,
@@ -28,6 +30,7 @@ from harness.core.protocols import Workload
 from harness.core.steps import only_reads
 from harness.core.verdict import CheckResult
 from harness.engine.journal import Journal
+from harness.reports.words import counted
 
 START, LISTEN, READ, WRITE, TOGETHER, STOP = "start", "listen", "read", "write", "together", "stop"
 """The steps of a life. An operator's action is a step too, such as ``compact()``."""
@@ -66,6 +69,8 @@ class Timeline(Journal):
         output: parts of the server's log, each with the start of its step.
         cut_ns, began_ns: when the life before was cut off, and when this one began.
         ready_ns: when the server first served.
+        faults: one for each end of the server.
+        is_orderly: whether this life follows a complete shutdown, and nothing was lost.
     """
 
     def __init__(self, life: Life, log: str, node: str, threads: int) -> None:
@@ -79,6 +84,8 @@ class Timeline(Journal):
         self.offset = self.cut_ns = self.began_ns = self.ended_ns = 0
         self.ready_ns: int | None = None
         self.failure: Failure | None = None
+        self.faults: tuple[FaultRecord, ...] = ()
+        self.is_orderly = True
         self._generations = count()
 
     def publish(self, event: RunEvent) -> None:
@@ -98,7 +105,26 @@ class Timeline(Journal):
         child.output = [part for part in self.output if part[0] <= child.cut_ns]
         if self.ready_ns is not None and self.ready_ns <= child.cut_ns:
             child.ready_ns = self.ready_ns
+        has_stopped = position == len(self.files) and self.steps[-1][1] == STOP
+        child.is_orderly = has_stopped and life.state.kind == KILL
+        child.faults = (*self.faults, self._fault(child, self.point(position)))
         return child
+
+    def _fault(self, child: Timeline, point: str) -> FaultRecord:
+        began_ns, ended_ns, nodes = max(0, child.cut_ns), child.began_ns, (self.node,)
+        effects, words, state = [Effect.DOWN], f"SIGKILL at “{point}”", child.life.state
+        if child.is_orderly:
+            effects, words = [Effect.DOWN, Effect.SHUT_DOWN], "SIGTERM"
+        elif child.life.loses_power:
+            effects, words = [Effect.DOWN, Effect.POWER_LOST], f"power lost at “{point}”"
+        return FaultRecord(
+            *(f"G{len(self.faults) + 1}", "crash", began_ns, began_ns, ended_ns, words),
+            resolved={"nodes": nodes, "point": point, "state": state.kind, "file": state.file},
+            bit=Proof(True, f"the disk had made {counted(child.offset - 1, 'operation')}"),
+            healed=Proof(True, "the server was started on these files"),
+            healing_ns=ended_ns,
+            effects=tuple(EffectSpan(kind, nodes, (), began_ns, ended_ns) for kind in effects),
+        )
 
     def resume(self, events: Iterable[Event], cut_ns: int) -> None:
         """Takes the events before a crash. The calls in progress get an unknown outcome."""
@@ -132,17 +158,23 @@ class Timeline(Journal):
         """An unused process number. The thread after the last one stands for the final reads."""
         return next(self._generations) * (self.threads + 1) + thread
 
-    def advance(self, workload: Workload) -> Workload:
-        """Brings a new workload to the state that it has after these events."""
+    def advance(self, workload: Workload) -> bool:
+        """Brings a new workload to its state after these events. False if it makes other calls."""
         calls: dict[int, Call] = {}
+        finals: list[Call] = []
         for event in self.events:
             if isinstance(event, Complete):
                 workload.ended(calls[event.of], event.completion)
-                continue
-            calls[event.index] = event.call
-            if (thread := event.process % (self.threads + 1)) < self.threads:
-                workload.next(thread)
-        return workload
+            elif (thread := event.process % (self.threads + 1)) < self.threads:
+                # A workload may recognise its calls by their identity.
+                if (call := workload.next(thread)) is None or call != event.call:
+                    return False
+                calls[event.index], finals = call, []
+            else:
+                if event.call not in finals:  # Final calls may use up values too.
+                    finals = [call for _, call in workload.final()]
+                calls[event.index] = event.call
+        return True
 
     def history(self) -> History:
         return History(tuple(sorted(self.operations, key=attrgetter("index"))))

@@ -207,6 +207,29 @@ def test_a_cut_write_is_still_unsynced():
     assert (kinds[b"o".ljust(PAGE, b"n")], kinds[b"o"]) == ("kill", "unsynced")
 
 
+def test_only_a_repeated_sync_without_effect_is_omitted():
+    disk, tree, clean, written, renamed = recorded(a=b"a", b=b"b", c=b"c")
+    tree.write(written, 0, b"new")
+    tree.rename(tree.root, "c", tree.root, "d")
+    assert not disk.recording.omits_sync(clean)
+    tree.sync(clean, tree.moment)
+    assert [*map(disk.recording.omits_sync, (clean, written, renamed))] == [True, False, False]
+
+
+def test_a_rare_point_among_many_files_gets_power_losses():
+    disk, tree, rare = recorded(rare=b"old")
+    for number in range(200):
+        tree.link(tree.root, str(number), file := tree.new_inode(stat.S_IFREG))
+        tree.write(file, 0, b"new")
+        if number == 100:
+            tree.write(rare, 0, b"new")
+            tree.sync(rare, tree.moment)
+    end = len(disk.recording.save_log("log", 0)[0])
+    losses = [state for state in disk.recording.crash_states("log", 0, end) if state[1] != "kill"]
+    assert ("unsynced", "rare") in {state[1:3] for state in losses}
+    assert len({state[0] for state in losses}) < end / 8
+
+
 def test_one_operation_fails():
     disk, _, file = recorded(log1=b"old")
     disk.fail("write log*", 1, "full")

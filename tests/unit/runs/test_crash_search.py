@@ -1,0 +1,80 @@
+"""The parts of the search of crash states that need no server."""
+
+import asyncio
+from collections import Counter
+from random import Random
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from harness.core.crash_states import CrashState
+from harness.core.operations import FIRST_FINAL, Completion, Outcome
+from harness.core.plan import RunSpec
+from harness.core.verdict import Verdict
+from harness.runs.crashes.results import _summary
+from harness.runs.crashes.search import Tally
+from harness.runs.crashes.timeline import Life, Timeline
+from harness.runs.plan import plugins
+from harness.runs.plan.workload import make_workload
+from harness.workloads.definitions import define_functions
+
+THREADS = 4
+
+
+def new_workload(name, seed):
+    workload = make_workload(RunSpec(workload=name, nodes=1, concurrency=THREADS, seed=seed))
+    define_functions(workload)
+    return workload
+
+
+async def record(workload, rng):
+    """A timeline with two rounds of calls and final reads."""
+    timeline = Timeline(Life(CrashState(0), ()), "log", "n1", THREADS)
+
+    def make(process, call):
+        index = timeline.invoke(process, "n1", call)
+        answer = {"poll": ((index, index),), "watch": ((index, index),), "acquire": index}
+        done = Completion(Outcome.OK, answer.get(call.f))
+        timeline.complete(index, done := done if rng.random() < 0.8 else Completion(Outcome.INFO))
+        workload.ended(call, done)
+
+    for _ in range(2):
+        for thread in rng.choices(range(THREADS), k=30):
+            if call := workload.next(thread):
+                make(timeline.new_process(thread), call)
+        for process, (_, call) in enumerate(workload.final(), FIRST_FINAL):
+            make(process, call)
+        timeline.end_final_reads()
+    return timeline
+
+
+@pytest.mark.parametrize("name", sorted(plugins.found("workloads")))
+@settings(max_examples=5)
+@given(seed=st.integers(0, 10**6))
+def test_a_workload_continues_after_a_timeline(name, seed):
+    first, second = new_workload(name, seed), new_workload(name, seed)
+    assert asyncio.run(record(first, Random(seed))).advance(second)
+    threads = [*range(THREADS)] * 5
+    assert [*map(second.next, threads)] == [*map(first.next, threads)]
+
+
+def test_a_workload_with_other_calls_is_noticed():
+    timeline = asyncio.run(record(new_workload("register", 1), Random(1)))
+    assert not timeline.advance(new_workload("register", 2))
+
+
+@pytest.mark.parametrize(
+    ("tried", "undecided", "reached", "is_named", "verdict"),
+    [
+        (20, 2, 5, True, Verdict.VALID),
+        (20, 0, 4, True, Verdict.UNKNOWN),
+        (20, 0, 4, False, Verdict.VALID),
+        (20, 3, 5, False, Verdict.UNKNOWN),
+        (9, 0, 9, False, Verdict.UNKNOWN),
+    ],
+)
+def test_a_thin_search_has_no_verdict(tried, undecided, reached, is_named, verdict):
+    points = Counter({str(point): int(point < reached) for point in range(10)})
+    tally = Tally(100, tried, undecided=["slow"] * undecided, points=points)
+    assert _summary(tally, (), is_named=is_named).verdict is verdict
