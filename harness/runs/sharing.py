@@ -70,7 +70,7 @@ def written_outside(pid: int, own: Path) -> str:
     """
     allowed = HOMES, own.resolve()
     known = {*_written(os.getpid())}  # such as a redirected output
-    processes, until = [*_family(pid)], time.monotonic() + WATCH_S
+    processes, until = [*family(pid)], time.monotonic() + WATCH_S
     while True:
         for path, process in ((path, member) for member in processes for path in _written(member)):
             if path not in known and not any(map(Path(path).is_relative_to, allowed)):
@@ -83,12 +83,13 @@ def written_outside(pid: int, own: Path) -> str:
             return ""
 
 
-def _family(pid: int) -> Iterator[int]:
+def family(pid: int) -> Iterator[int]:
+    """A process and its descendants."""
     yield pid
     for children in Path(f"/proc/{pid}/task").glob("*/children"):
         with suppress(OSError):
             for child in children.read_text().split():
-                yield from _family(int(child))
+                yield from family(int(child))
 
 
 def _written(pid: int) -> Iterator[str]:
