@@ -6,7 +6,8 @@ A sync saves only what ext4, XFS and btrfs all save:
   moved into the folder can keep its old name too.
 - The names of its file. After fdatasync(2), ext4 can lose those that are newer than the file's
   creation and its last allocation.
-- The changes that these depend on, such as the creation of a parent folder.
+- The changes that these depend on, such as the creation of a parent folder. On btrfs, the parent
+  can still lose a new name.
 
 :mod:`harness.agent.disk.losses` says what a power loss leaves of the rest.
 """
@@ -259,7 +260,7 @@ class Tree:
                 change in changes
                 or needs_source
                 or to[:2] in names
-                or change.inode in parents
+                or (change.initial and change.inode in parents)
                 or not inodes.isdisjoint(change.inodes())
                 or (moves_folder and has_moved_folder)  # Otherwise a folder could contain itself.
             ):

@@ -186,6 +186,15 @@ def test_a_sync_saves_a_new_path_but_no_write_after_its_start():
     assert outcomes(disk, "wal/log").keys() == {b"1", b"2"}
 
 
+def test_a_sync_does_not_save_the_rename_of_its_folder():
+    disk, tree = recorded()
+    tree.link(tree.root, "new", folder := tree.new_inode(stat.S_IFDIR))
+    tree.rename(tree.root, "new", tree.root, "log")
+    tree.link(folder, "a", file := tree.new_inode(stat.S_IFREG))
+    tree.sync(file, tree.moment)
+    assert outcomes(disk, "new/a").keys() == {None, b""}
+
+
 def test_an_unsynced_truncation_does_not_overtake_a_rename():
     disk, tree, log, _ = recorded(log=b"entries", tmp=b"snapshot")
     tree.rename(tree.root, "tmp", tree.root, "snapshot")
