@@ -39,6 +39,7 @@ class Bug:
 
     Attributes:
         evidence: regular expressions that must all match in one run with a violation.
+        crash: replaces them for a finding of ``crash:every``, whose ``crash.json`` it must match.
         also_in: other origins that are known to have the bug.
         documented: whether the vendor documents this behaviour, so that it does not count.
         confirmed_by: for a bug without a report, the script that shows it without the harness.
@@ -52,6 +53,7 @@ class Bug:
     fixed: Version | None = None
     url: str = ""
     evidence: Mapping[str, str] = field(default_factory=dict)
+    crash: str = ""
     also_in: Sequence[str] = ()
     documented: bool = False
     confirmed_by: str = ""

@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 
 from benchmarks.published.catalogue import Bug
+from harness.core.crash_findings import CRASH_FILE
 from harness.reports.words import spec_command
 from harness.store.failures import RUNS, spec_of
 
@@ -33,6 +34,8 @@ class Violation:
     after_s: float
 
     def shows(self, bug: Bug) -> bool:
+        if bug.crash and (file := self.folder / CRASH_FILE).exists():
+            return bool(re.search(bug.crash, file.read_text()))
         return bool(bug.evidence) and all(_matches(self, *it) for it in bug.evidence.items())
 
 
