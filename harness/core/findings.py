@@ -197,13 +197,14 @@ STALE_READ, COUNTER_GOING_BACK, MISSED_ELEMENT = _group(
     ("counter going back", "A read of a counter returned less than an earlier read."),
     ("missed element", "A dequeue found the queue empty while it held an element."),
 )
-(NO_PROGRESS_AFTER_THE_HEAL,) = _group(
+NO_PROGRESS_AFTER_THE_HEAL, DOES_NOT_START_AGAIN = _group(
     Severity.OTHER,
     "did not recover",
     (
         "no progress after the heal",
         "The cluster did not serve as before after the faults.",
     ),
+    ("does not start again", "A server ends whenever it is started."),
 )
 (SERVER_CRASHED,) = _group(
     Severity.OTHER,
@@ -269,7 +270,6 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     NO_PRE_VOTE,
     COMMIT_INDEX_WENT_BACK,
     STATE_WENT_BACK,
-    DOES_NOT_START_AGAIN,
     WRONG_CAS_REFUSAL,
     WRONG_CAS_SUCCESS,
     CONTRADICTORY_ORDERS,
@@ -303,7 +303,6 @@ NO_SERVICE, NO_SERVICE_AT_A_NODE = _group(
     ),
     ("the commit index went back", "The commit index of a node is lower than it was before."),
     ("the state went back", "A node applied an earlier index than before."),
-    ("does not start again", "A server ends whenever it is started."),
     (
         "cas refused although the value matched",
         "The expected value was there, but the call was refused.",

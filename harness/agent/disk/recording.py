@@ -268,6 +268,7 @@ def _sampled(log: Sequence[Change], since: int, until: int) -> set[int]:
 def _operation(change: Change) -> tuple[object, ...]:
     """The fields of ``FileOperation``."""
     verb, path = change.verb, change.path or "."
-    detail = f"{len(change.data):,} bytes at {change.at:,}" if change.data else change.detail
+    size = "1 byte" if len(change.data) == 1 else f"{len(change.data):,} bytes"
+    detail = f"{size} at {change.at:,}" if change.data else change.detail
     name = f"{verb} {pattern_of(path)}"
     return change.at_ns, verb, path, name, detail, change.is_mapped, change.has_failed

@@ -273,8 +273,7 @@ class System(Hosting):
     def notes(self, nodes: Sequence[str]) -> Iterator[str]:
         """What was chosen automatically, and why."""
         spec, runtime = self.spec, self.runtime
-        if not spec.is_embedded:
-            yield f"runtime {self.picked.why}"
+        yield f"runtime {runtime.name if spec.is_embedded else self.picked.why}"
         is_name = "target" in spec.given and (self.caller or self.urls)
         if is_name and plugins.is_known_system(spec.target):
             yield f"target {spec.target} is only a name here: its client and servers are not used"
