@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.cli.new import LANGUAGES, TEMPLATES
 from harness.core.sources import LINKED, sources
 from harness.runs.versions import code
 
@@ -38,4 +39,9 @@ def test_the_wheel_has_all_files(unpacked):
     with zipfile.ZipFile(next(unpacked.glob("*.whl"))) as wheel:
         packed = {name for name in wheel.namelist() if ".dist-info/" not in name}
     data = [*ROOT.glob("reports/assets/*"), *(ROOT / name / "py.typed" for name in ("", *LINKED))]
+    data += [
+        ROOT / "templates" / name / path.name
+        for name in LANGUAGES
+        for path in (TEMPLATES / name).iterdir()
+    ]
     assert packed == {*sources("harness/"), *(f"harness/{path.relative_to(ROOT)}" for path in data)}

@@ -1,0 +1,36 @@
+//! A client for the system example. It reads and writes one JSON object per line (docs/clients.md).
+//! Change call() to fit your system. Log only to standard error, and never retry a write.
+
+use serde_json::{json, Value};
+use std::{env, io, io::ErrorKind::ConnectionRefused, thread, time::Duration};
+use ureq::{Agent, Error, Error::Io};
+
+/// Answers "fail" only if the operation certainly has no effect, now or later.
+fn call(request: &Value) -> Result<Value, Error> {
+    let address = env::args().nth(1).expect("Pass the node's HOST:PORT");
+    let url = format!("http://{address}/{}", request["key"].as_str().unwrap_or(""));
+    let config = Agent::config_builder().timeout_global(Some(Duration::from_secs(4)));
+    let http = config.proxy(None).build().new_agent();
+    let value = &request["value"];
+    let mut response = match request["f"].as_str().unwrap_or("") {
+        "read" => http.get(url).call()?, // The value is null if the key has none.
+        "write" => http.post(url).send_json(json!({"value": value}))?,
+        f => return Ok(json!({"fail": format!("no {f}")})), // such as cas, leader and settings
+    };
+    Ok(json!({"ok": response.body_mut().read_json::<Value>()?["value"]}))
+}
+
+fn main() {
+    for line in io::stdin().lines().map_while(Result::ok) {
+        let request: Value = serde_json::from_str(&line).expect("A request is JSON");
+        // With --client-processes, requests overlap and have ids.
+        thread::spawn(move || {
+            let mut answer = call(&request).unwrap_or_else(|error| match error {
+                Io(cause) if cause.kind() == ConnectionRefused => json!({"fail": "refused"}),
+                _ => json!({"unknown": error.to_string()}),
+            });
+            answer["id"] = request["id"].clone();
+            println!("{answer}");
+        });
+    }
+}
