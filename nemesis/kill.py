@@ -201,7 +201,7 @@ class Kill(Family):
 
 
 class Power(Kill):
-    """Cuts the power: servers lose all data that they had not synced.
+    """Cuts the power so that unsynced data is lost.
 
     By default, every second fault hits the leader.
     """

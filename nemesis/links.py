@@ -294,7 +294,7 @@ class Duplicate(Links):
 
 
 class Reorder(Links):
-    """Delivers some packets late, so that later ones overtake them."""
+    """Lets later packets overtake earlier ones."""
 
     name = capability = "reorder"
     letter = "O"

@@ -70,7 +70,7 @@ def resources_of(context: FaultContext) -> ResourceControl:
 
 
 class Resources(Family):
-    """Limits a resource of one server or a minority, such as processor time or memory.
+    """Limits CPU time or another resource, at one server or a minority.
 
     ``variants`` lists the resources. By default, they take turns.
     """

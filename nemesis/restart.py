@@ -259,7 +259,7 @@ async def paused_or_gone(context: FaultContext, node: str) -> bool:
 
 
 class Restart(Family):
-    """Stops or kills servers, and restarts them.
+    """Restarts servers gracefully or in crash loops.
 
     ``variants`` lists the ways to do this. By default, they take turns.
     """

@@ -106,7 +106,7 @@ async def _restart(context: FaultContext, node: str) -> None:
 
 
 class Upgrade(Family):
-    """Upgrades the nodes one by one to the version of --upgrade."""
+    """Performs a rolling upgrade, to the version of --upgrade."""
 
     name = "upgrade"
     capability = "kill"

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from unittest.mock import Mock, patch
 
+from harness.core.fault_names import fault_name
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.requirements import Picked
 from harness.runs.plan.system import System
@@ -96,8 +97,8 @@ def page() -> str:
         patch("harness.runtime.vm.runtime.shutil"),
     ):
         found = [*systems()]
-        names = sorted({name for it in found for name in it.faults()})
-        faults = {name: tuple(not it.refusal(name) for it in found) for name in names}
+        names = sorted({name for it in found for name in it.faults()}, key=fault_name)
+        faults = {fault_name(name): tuple(not it.refusal(name) for it in found) for name in names}
     faults = {
         name: it
         for name, it in faults.items()
@@ -111,7 +112,7 @@ def page() -> str:
         "\nThe tables assume a [client](clients.md) with `leader()`, `position` and all "
         "[operators' actions](clients.md#operators-actions). If you pass `--rejoin`, "
         "`--server` and `--compose` get `membership:replace` instead of its other variants.",
-        "\n## Faults\n\n`harness list nemeses` describes the variants, such as `membership:wipe`. "
+        "\n## Faults\n\n`harness list nemeses all` describes variants, such as `membership:wipe`. "
         "They are listed only if they differ from their [nemesis](nemeses.md).\n",
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "

@@ -18,7 +18,11 @@ INTRODUCTION = """\
 
 In [`harness.toml`](your-system.md#harnesstoml), an option of `harness run` is a key of the table \
 `[run]`, without the leading dashes. “Key:” marks the exceptions. `--seeds`, \
-`--trials`, `--tries` and `--test-count` are spellings of one option."""
+`--trials`, `--tries` and `--test-count` are spellings of one option. `harness run --help-all` \
+shows all options.
+
+For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
+shells use `zsh_source` or `fish_source`."""
 
 ENDING = """\
 ## Environment variables
@@ -87,7 +91,7 @@ def grouped(items: dict[click.Option, str]) -> Iterator[str]:
     for option, words in items.items():
         keys = " or ".join(f"`{it}`" for it in PLACES.get(option.opts[0][2:], ()))
         rows[option.name] = f"{words} Key: {keys}." if keys else words
-    for title, names in {**GROUPS, "Output": tuple(rows)}.items():
+    for title, names in {**GROUPS, "Runs and output": tuple(rows)}.items():
         yield from (f"### {title}", "\n".join(rows.pop(it) for it in names if it in rows))
 
 

@@ -114,6 +114,7 @@ class Group(click.Group):
     cls=Group,
     commands=[Command(name, short_help=words) for name, words in COMMANDS.items()],
     invoke_without_command=True,
+    epilog='Tab completion: eval "$(_HARNESS_COMPLETE=bash_source harness)"',
     context_settings={"show_default": True},
 )
 @click.version_option(__version__, prog_name="quorum-harness")
@@ -149,6 +150,7 @@ def _run(arguments: list[str]) -> int:
         if os.environ.get(COMPLETE):
             from click.shell_completion import shell_complete
 
+            import_module("harness.cli.completion")  # It replaces click's class for Bash.
             return shell_complete(cli, {}, "harness", COMPLETE, os.environ[COMPLETE])
         with cli.make_context("harness", arguments) as context:
             return int(cli.invoke(context) or 0)

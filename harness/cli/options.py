@@ -10,18 +10,24 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from harness.cli.completion import complete
 from harness.cli.option_types import Promise, checked
 from harness.core.plan import Option
 from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
+CORE = (
+    *("budget", "server", "compose", "client", "embedded", "sql", "target", "nodes"),
+    *("workload", "nemeses", "promise", "time_limit_s", "seed", "resume", "help_all"),
+)
+"""The options that ``--help`` shows, if the command has them."""
+
 GROUPS = {
-    "Most used": ("compose", "client", "embedded", "sql", "nemeses", "workload", "time_limit_s"),
+    "Most used": CORE,
     "System under test": (
-        *("target", "containers", "server", "maelstrom", "upgrade", "nodes", "runtime"),
+        *("containers", "maelstrom", "upgrade", "runtime", "vm_memory_mb", "vm_env"),
         *("ready_timeout_s", "election_timeout_ms", "options", "bugs", "plugins"),
-        *("vm_memory_mb", "vm_env"),
     ),
     "Other machines": (
         *("hosts", "unit", "pid_file", "start_command", "ssh", "kubernetes", "namespace"),
@@ -30,33 +36,48 @@ GROUPS = {
     "Faults": ("intensity", "settled", "actions", "rejoin", "data", "branches", "firewall"),
     "Clients and load": (
         *("concurrency", "client_processes", "rate", "burst"),
-        *("operation_timeout_s", "host_network", "seed"),
+        *("operation_timeout_s", "host_network"),
     ),
     "Transactions": (
         *("isolation", "sql_replica", "sql_variety", "txn_length", "txn_keys", "txn_contention"),
         *("txn_reads", "txn_pause_ms"),
     ),
     "Verdict": (
-        *("promise", "keep_going", "recovery_timeout_s", "max_outage_s"),
+        *("keep_going", "recovery_timeout_s", "max_outage_s"),
         *("min_operations", "min_ok_during", "min_ok_after"),
     ),
 }
-"""The sections in the help of ``harness run``, each with its options.
+"""The sections of ``--help-all``. All other options are in one more section at the end."""
 
-All other options are in one more section at the end, ``Output``.
-"""
+
+def _show_all(context: click.Context, _: click.Parameter, wanted: bool) -> None:
+    if wanted and not context.resilient_parsing:
+        context.meta["help_all"] = True
+        click.echo(context.get_help())
+        context.exit()
+
+
+_HELP_ALL = click.Option(
+    ["--help-all"], is_flag=True, is_eager=True, callback=_show_all, help="Show all options."
+)
 
 
 class GroupedCommand(click.Command):
-    """A command whose help lists its options in groups."""
+    """A command whose ``--help`` is short, and whose ``--help-all`` lists the options in groups."""
+
+    def get_params(self, ctx: click.Context) -> list[click.Parameter]:
+        """Like ``--help``, ``--help-all`` is not in ``params``, so it is no key of harness.toml."""
+        return [*super().get_params(ctx), _HELP_ALL]
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Writes one section for each group."""
-        rows = {it.name: it.get_help_record(ctx) for it in self.get_params(ctx)}
-        for title, names in {**GROUPS, "Output": tuple(rows)}.items():
-            with formatter.section(title):
-                found = [row for it in names if it in rows and (row := rows.pop(it))]
-                formatter.write_dl(found)
+        options = (param for param in self.get_params(ctx) if isinstance(param, click.Option))
+        rows = {option.name: option.get_help_record(ctx) for option in options}
+        groups = {**GROUPS, "Runs and output": tuple(rows)}
+        for title, names in groups.items() if "help_all" in ctx.meta else [("Options", CORE)]:
+            if shown := [row for name in names if (row := rows.pop(name, None))]:
+                with formatter.section(title):
+                    formatter.write_dl(shown, col_max=20)
 
 
 out_option = click.option(
@@ -72,7 +93,8 @@ jobs_option = click.option(
     "--jobs",
     type=click.IntRange(0, 1000),
     default=0,
-    help="The number of runs at a time. 0 means as many as the machine carries.",
+    help="The number of runs at a time. 0 means as many as the machine carries. A single run of "
+    "crash:every on one node tries this many states at a time (0: one per core).",
 )
 yes_option = click.option("--yes", is_flag=True, help=option_of(FIELDS["--yes"]).help)
 
@@ -133,6 +155,7 @@ def spec_options(*chosen: str, **defaults: Any) -> Callable[[Command], Command]:
                 default=(default or None) if option.choices else _typed(default),
                 show_default=bool(default),
                 help=option.help,
+                shell_complete=None if option.choices else complete,
                 **_kind(field.name, option, partial(parse, field), names_allowed=has_names),
             )(command)
         return command

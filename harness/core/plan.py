@@ -181,7 +181,7 @@ class RunSpec:
     nemeses: tuple[str, ...] = _field(
         ("partition",),
         "--nemesis",
-        "Faults to inject, such as partition,kill:leader. 'all' takes every fault that works here, "
+        "Faults to inject, such as partition,kill:leader. 'all' takes most faults that work here, "
         "'none' takes no fault (harness list nemeses).",
         joined=True,
         always=True,
@@ -278,7 +278,8 @@ class RunSpec:
     time_limit_s: float = _field(
         60.0,
         "--time-limit",
-        "How long clients send requests, in seconds. A fault that is under way extends this time.",
+        "How long clients send requests, in seconds. A fault that is under way extends this time. "
+        "With crash:every on one node: how long crash states are tried.",
     )
     operation_timeout_s: float = _field(
         5.0, "--operation-timeout", "How long a client waits for an answer, in seconds."

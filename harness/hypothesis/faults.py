@@ -14,6 +14,7 @@ from functools import partial
 from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.fault_names import fault_id
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec, node_names
 from harness.core.protocols import Nemesis
@@ -95,7 +96,7 @@ def schedules(
         raise UsageError(f"within_s should be 0 or more, longest_s {SLOT_NS / SECOND} or more")
     spec = RunSpec(nemeses=tuple(faults), runtime=RUNTIME, nodes=greatest)
     system = System(spec)
-    named = with_nemeses(spec, system).nemeses
+    named = with_nemeses(system.spec, system).nemeses
     kinds = tuple(item for name in named for item in kinds_of(name))
     for kind in kinds:
         if lacks := system.refusal(kind.family):
@@ -145,8 +146,8 @@ class Kind:
 
 def kinds_of(name: str) -> tuple[Kind, ...]:
     """The kinds of faults that a name such as ``kill`` or ``kill:leader`` stands for."""
-    family, variant = plugins.variant_of(name)
-    nemesis = make_nemeses((name,))[family]
+    family, variant = plugins.variant_of(fault_id(name))
+    nemesis = make_nemeses((fault_id(name),))[family]
     usual = (it for it in nemesis.variants if not nemesis.variants[it].by_name)
     return tuple(Kind(family, nemesis, it) for it in ((variant,) if variant else usual))
 

@@ -51,7 +51,7 @@ class BacklogFault(SteeringFault):
 
 
 class Backlog(Steering):
-    """Lets servers compact their logs and restart while many entries are not committed."""
+    """Compacts and restarts with many uncommitted entries."""
 
     name = "backlog"
     letter = "BA"

@@ -246,7 +246,7 @@ class DeposedFault(ComebackFault):
 
 
 class Comeback(Steering):
-    """Cuts off a leader with many writes under way, and gives it the lead again at once."""
+    """Re-elects a leader that has lost uncommitted writes."""
 
     name = "comeback"
     letter = "A"
@@ -258,7 +258,7 @@ class Comeback(Steering):
 
 
 class Deposed(Steering):
-    """Holds the messages from and to a deposed leader until it leads again."""
+    """Holds a deposed leader's messages until it leads again."""
 
     name = "deposed"
     letter = "H"

@@ -81,7 +81,7 @@ async def _ready(context: FaultContext) -> bool:
 
 
 class Idle(Steering):
-    """Stops the writes, and disturbs the cluster while clients only read."""
+    """Disturbs the cluster while clients only read."""
 
     name = "idle"
     letter = "ID"

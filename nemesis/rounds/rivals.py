@@ -220,7 +220,7 @@ class RivalsFault(SteeringFault):
 
 
 class Rivals(Steering):
-    """Lets two leaders in a row begin different changes of the members."""
+    """Lets two leaders begin different membership changes."""
 
     name = "rivals"
     letter = "RI"

@@ -168,7 +168,7 @@ class ShuffleFault(SteeringFault):
 
 
 class Shuffle(Steering):
-    """Delivers messages in a random order while leaders change and servers restart."""
+    """Delivers messages in a random order, while leaders change and servers restart."""
 
     name = "shuffle"
     letter = "SH"

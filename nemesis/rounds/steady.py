@@ -121,7 +121,7 @@ class SplitFault(SteeringFault):
 
 
 class Steady(Steering):
-    """Causes elections in a network with constant latency, where ties are really ties."""
+    """Provokes tied elections, in a network with constant latency."""
 
     name = capability = "steady"
     letter = "Y"

@@ -128,7 +128,7 @@ class SurvivorsFault(SteeringFault):
 
 
 class Survivors(Steering):
-    """Chooses by their logs and terms which nodes stay alive and connected."""
+    """Leaves only a bare majority, chosen by the nodes' logs and terms."""
 
     name = "survivors"
     letter = "E"

@@ -19,6 +19,7 @@ from harness.checker.models import registry
 from harness.core.application import Application, is_application
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
+from harness.core.fault_names import fault_id, fault_name
 from harness.core.findings import register
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
@@ -66,7 +67,8 @@ def load(kind: str, name: str) -> Any:
     points, (what, _) = found(kind), KINDS[kind]
     if name not in points:
         own = CHECKERS if kind == "checkers" else ()
-        raise unknown(what, name, [*own, *points, *PLUGGED[kind]])
+        installed = sorted(map(fault_name, points)) if kind == "nemeses" else points
+        raise unknown(what, name, [*own, *installed, *PLUGGED[kind]])
     add_user_module(points[name].module.partition(".")[0])
     try:
         return points[name].load()
@@ -106,19 +108,19 @@ def plug_in(file: str) -> dict[str, Any]:
 
 
 def with_plugins(spec: RunSpec) -> RunSpec:
-    """Loads the plug-ins. If the target is a file, replaces it by the name of its target class.
+    """Loads the plug-ins. Replaces a target's file by its name, and names of faults by their ids.
 
     Raises:
         UsageError: a file cannot be loaded, or has no target.
     """
     for file in spec.plugins:
         plug_in(file)
-    if not spec.target.endswith(".py"):
-        return spec
-    found = plug_in(spec.target).get("targets")
-    if found is None:
-        raise UsageError(f"{spec.target}: The file has no target class.")
-    return replace(spec, target=found.name, plugins=(*spec.plugins, spec.target))
+    if spec.target.endswith(".py"):
+        found = plug_in(spec.target).get("targets")
+        if found is None:
+            raise UsageError(f"{spec.target}: The file has no target class.")
+        spec = replace(spec, target=found.name, plugins=(*spec.plugins, spec.target))
+    return replace(spec, nemeses=tuple(map(fault_id, spec.nemeses)))
 
 
 def is_known_system(name: str) -> bool:

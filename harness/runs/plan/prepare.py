@@ -89,7 +89,8 @@ def prepare(spec: RunSpec) -> SystemRun:
         EnvironmentFailure: the run is not possible on this machine, or with this target.
     """
     system = System(spec)
-    named = replace(system.spec, nemeses=tuple(it for it in spec.nemeses if it != "all"))
+    spec = system.spec
+    named = replace(spec, nemeses=tuple(it for it in spec.nemeses if it != "all"))
     nemeses = make_nemeses(named.nemeses)
     workload_kind(named)
     if system.remote:  # Finding the nodes needs a connection, so more is checked before.

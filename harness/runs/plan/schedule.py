@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from harness.core.errors import UsageError, unknown
+from harness.core.fault_names import fault_name
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -33,10 +34,11 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
     for name in names:
         family, variant = variant_of(name)
         if names.count(name) > 1:
-            raise UsageError(f"nemesis {name!r} is named twice")
+            raise UsageError(f"nemesis {fault_name(name)!r} is named twice")
         nemesis = plugins.nemesis(family)
         if variant is not None and variant not in nemesis.variants:
-            raise unknown("nemesis", name, [f"{family}:{item}" for item in nemesis.variants])
+            known = [fault_name(f"{family}:{item}") for item in nemesis.variants]
+            raise unknown("nemesis", fault_name(name), known)
         made[family] = nemesis
     return made
 

@@ -20,6 +20,7 @@ from harness.checker.checks.without_quorum import QuorumCheck
 from harness.core.application import is_application
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
+from harness.core.fault_names import fault_name
 from harness.core.operations import Call
 from harness.core.operators import operator_of
 from harness.core.plan import REFERENCE, VM, RunSpec
@@ -384,7 +385,8 @@ class System(Hosting):
                 able = [it for it, why in self.faults(variant_of(fault)[0]).items() if not why]
                 rest = ",".join(it for it in faults if not self.refusal(it)) or "none"
                 use = f"Use {' or '.join(able)}" if able else f"Leave it out: --nemesis {rest}"
-                raise EnvironmentFailure(f"Nemesis {fault} does not work here: {reason}. {use}.")
+                name = fault_name(fault)
+                raise EnvironmentFailure(f"Nemesis {name} does not work here: {reason}. {use}.")
 
 
 def made_choices(spec: RunSpec, offered: Mapping[str, tuple[str, ...]]) -> Mapping[str, str]:

@@ -1,0 +1,54 @@
+"""The names of the built-in nemeses, and their groups.
+
+A nemesis has an *id*, which is its name in version 0.1. Ids never change, because seeds, stored
+runs, folders and JSON depend on them. Users can type either, and read the name. A plug-in keeps its
+name even if a built-in nemesis has the same one.
+"""
+
+from __future__ import annotations
+
+from harness.core.plugins import PLUGGED, declared
+
+NAMES = {
+    "answers": "lost-responses",
+    "backlog": "uncommitted-tail",
+    "bounce": "follower-restart",
+    "comeback": "re-election",
+    "deposed": "stale-messages",
+    "handover": "failed-transfer",
+    "laggard": "lagging-follower",
+    "late": "delayed-packets",
+    "rate": "bandwidth",
+    "rivals": "concurrent-reconfig",
+    "stalemate": "failed-elections",
+    "steady": "split-vote",
+    "survivors": "minimal-quorum",
+    "unaware": "stale-leader",
+}
+"""The names that differ from their ids."""
+
+GROUPS = {
+    "Processes and clocks": "kill pause restart clock resources",
+    "Network": "partition slow rate loss duplicate reorder corrupt late answers",
+    "Durability": "power crash disk unsynced unreplicated",
+    "Operators' actions": "membership transfer snapshot upgrade action",
+    "Elections": "churn unaware deposed comeback survivors stalemate steady handover",
+    "Replication": "laggard bounce backlog rivals idle shuffle",
+}
+BUILT_IN = " ".join(GROUPS.values()).split()
+"""The ids, beginning with the most common faults."""
+
+
+def fault_name(fault: str) -> str:
+    """``stale-leader:leader`` for ``unaware:leader``."""
+    family, colon, variant = fault.partition(":")
+    name = NAMES.get(family)
+    is_free = name and name not in PLUGGED["nemeses"] and name not in declared("nemeses")
+    return f"{name}{colon}{variant}" if is_free else fault
+
+
+def fault_id(fault: str) -> str:
+    """``unaware:leader`` for ``stale-leader:leader``. Load the plug-ins first."""
+    family, colon, variant = fault.partition(":")
+    ids = (old for old, name in NAMES.items() if name == family == fault_name(old))
+    return next(ids, family) + colon + variant
