@@ -37,6 +37,8 @@ UNDO_LIMIT_S = 10.0
 FIRST_READ_S, READING_S, READ_KEYS = 4.0, 0.2, 4
 """After a power loss, how long writes wait for the first read, and for reads of the last keys."""
 
+NO_DATA = "no server has written to its data folder, so nothing could be lost"
+
 
 class KillFault(ServerFault):
     """Kills servers (SIGKILL), and restarts them when it ends."""
@@ -130,8 +132,7 @@ class PowerFault(KillFault):
             return proof.plus(f"; {size} unsynced bytes lost", lost_bytes=size)
         losses = {node: await disks.last_loss(node) for node in context.cluster.nodes}
         if not any(it.was_used for it in losses.values()):
-            words = "no server has written to its data folder, so nothing could be lost"
-            return Proof(False, words, proof.figures)
+            return Proof(False, NO_DATA, proof.figures)
         lost = [f"; {it} lost {losses[it].words}" for it in self.down if losses[it].words]
         return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
 

@@ -21,6 +21,20 @@ NEWEST = 200
 
 BROKEN = RunOutcome.BROKEN.word
 
+FILTER = r"""
+const field = document.querySelector('#filter');
+function filter(page) {
+  const words = field.value.toLowerCase().split(/\s+/);
+  const all = [...page.querySelectorAll('article, tbody tr, li')];
+  for (const row of all) row.hidden = !words.every(w => row.textContent.toLowerCase().includes(w));
+  const shown = all.filter(row => !row.hidden).length;
+  document.querySelector('#hits').textContent = field.value && `${shown} of ${all.length} entries`;
+}
+field.addEventListener('input', () => filter(document));
+field.closest('[hidden]').hidden = false;
+"""
+"""A script that shows only the entries with all words of the search field."""
+
 LIVE = """
 const main = document.querySelector('main');
 setInterval(async () => {
@@ -30,6 +44,7 @@ setInterval(async () => {
   document.querySelector('#lost').hidden = Boolean(answer?.ok);
   if (!answer?.ok) return;
   const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  filter(page);
   const fresh = page.querySelector('main');
   if (fresh.innerHTML !== main.innerHTML) main.innerHTML = fresh.innerHTML;
 }, 2000);
@@ -56,17 +71,22 @@ def render(index: Index, base: Path, *, live: bool = False) -> str:
     """
     runs = [_row(it, base, live=live) for it in index.runs]
     suite = index.suite
-    failures = [it for it in suite.failures if it.word == BROKEN] if suite else []
+    every = suite.failures if suite else ()
+    failures = [failure for failure in every if failure.word == BROKEN]
+    unclear = [failure for failure in every if not suites.is_failure(failure)]
     broken = sum(it.word == BROKEN for it in index.runs)
+    is_good = suite.is_conclusive if suite else bool(runs)
     return page(
         "index.html.j2",
-        [LIVE] if live else [],
+        [FILTER + LIVE if live else FILTER],
+        live=live,
         suites=suites,
         suite=suite,
+        sections={"Failures": [*filter(suites.is_failure, every)], "Without a verdict": unclear},
         broken=BROKEN,
         suite_running=index.suite_running,
         headline=_headline(failures, broken, len(runs), suite),
-        tone="bad" if failures or broken else "good" if suite or runs else "warn",
+        tone="bad" if failures or broken else "good" if is_good else "warn",
         runs=[it for it in runs if it["word"] != "running"],
         running=[it for it in runs if it["word"] == "running"],
         newest=NEWEST,

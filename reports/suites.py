@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import shlex
+import textwrap
 import xml.etree.ElementTree as ET
 from collections import Counter
 from collections.abc import Collection, Iterator
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime
 from pathlib import Path
 
+from harness.core.fault_names import fault_name
 from harness.core.findings import finding
 from harness.core.outcome import RunOutcome
+from harness.core.plan import RunSpec
 from harness.core.points import searches_states
 from harness.reports.annotations import inline
 from harness.reports.junit import add_case, document
@@ -43,6 +46,16 @@ SHORT = 10
 
 LISTED = 20
 """The maximum number of combinations with missing runs that are listed."""
+
+
+def named(spec: RunSpec) -> RunSpec:
+    """A spec to show to people. It has the faults as a user would type them."""
+    return replace(spec, nemeses=tuple(map(fault_name, spec.asked_nemeses)), from_all=())
+
+
+def label(combination: Combination) -> str:
+    """A combination for people. JSON and JUnit use ``str``, which never changes."""
+    return str(replace(combination, spec=named(combination.spec)))
 
 
 def totals(suite: Suite) -> str:
@@ -86,6 +99,11 @@ def symptoms(failure: Failure) -> str:
     return clean(", ".join(f"{finding(it)} ({count(n)})" for it, n in failure.symptoms.items()))
 
 
+def needs(failure: Failure) -> str:
+    """The faults that are enough for a failure. Empty if they are unknown."""
+    return ", ".join(map(fault_name, failure.shape.split(", ")))
+
+
 def change(failure: Failure) -> str:
     """The change with which a failure began. Empty if it is unknown."""
     good, bad = failure.origin.good, failure.origin.bad
@@ -116,59 +134,72 @@ def bisect_command(failure: Failure, out: Path) -> str:
 
 def faults_of(failure: Failure, suite: Suite) -> str:
     """The combinations of faults with which a failure occurred: ``kill; partition,pause``."""
-    specs = (suite.combinations[place].spec for place in failure.seen)
+    specs = (named(suite.combinations[place].spec) for place in failure.seen)
     seen = dict.fromkeys(",".join(it.asked_nemeses) or "no fault" for it in specs)
     return "; ".join([*seen][:SHOWN]) + (" and others" if len(seen) > SHOWN else "")
 
 
-def lines(suite: Suite, out: Path) -> Iterator[str]:
-    """Yields the lines of the summary. Each failure is listed once.
+def lines(suite: Suite, out: Path, width: int = 0) -> Iterator[str]:
+    """Yields the summary. What matters most comes last, so that it stays on the screen.
 
-    After the failures come the runs that were repeated, and those that are missing.
+    With a ``width``, sentences are wrapped. Commands and paths never are, so they can be copied.
     """
-    runs = sum(it.done for it in suite.combinations)
-    yield f"{counted(len(suite.combinations), 'combination')}, {counted(runs, 'run')}: " + (
-        totals(suite) or "no results"
-    )
-    for it in suite.failures:
-        yield ""
-        yield f"{outcome_style(it.word)[0]} {it.system}  {title(it)}  ({status(it)})"
-        yield from _details(it, suite, out)
-    if suite.failures:
-        yield ""
+    for line in _gaps(suite):
+        yield from _wrapped(line, width, 4)
+    for failure in sorted(suite.failures, key=lambda one: one.word == RunOutcome.BROKEN.word):
+        head = f"{outcome_style(failure.word)[0]} {failure.system}  {title(failure)}"
+        head += f"  ({status(failure)})" if is_failure(failure) else ""
+        yield from ("", *_wrapped(head, width, 2), *_details(failure, suite, out, width))
+    if covered := coverage(suite):
+        yield from ("", "Covered by conclusive runs:")
+    for name, text in covered.items():
+        yield from _wrapped(f"  {name:<10} {text}", width, 13)
+    runs = counted(sum(made.done for made in suite.combinations), "run")
+    combinations = counted(len(suite.combinations), "combination")
+    yield from ("", f"{combinations}, {runs}: {totals(suite) or 'no results'}")
+    if suite.covered and not suite.is_conclusive:
+        yield f"The suite is inconclusive, because {_why_inconclusive(suite)}."
+
+
+def is_failure(failure: Failure) -> bool:
+    """False for runs that only tested too little, for example because a fault had no effect."""
+    return failure.word != RunOutcome.INCONCLUSIVE.word
+
+
+def _wrapped(line: str, width: int, indent: int) -> list[str]:
+    wrapper = textwrap.TextWrapper(width, "", " " * indent)
+    wrapper.break_long_words = wrapper.break_on_hyphens = False
+    return wrapper.wrap(line) if line and width else [line]
+
+
+def _gaps(suite: Suite) -> Iterator[str]:
+    """The runs that were repeated or are missing, and what was not tested."""
     for twice in suite.again:
-        yield f"repeated: seed {twice.spec.seed}, {Combination(twice.spec)}: {twice.sentence}"
+        yield f"repeated: seed {twice.spec.seed}, {label(Combination(twice.spec))}: {twice.sentence}"
     missing = left(suite)
     if missing:
         number = sum(it.planned - it.done for it in missing)
         yield f"{counted(number, 'run')} missing:"
     for one in missing[:LISTED]:
-        yield f"  {count(one.planned - one.done)} of {count(one.planned)}: {one}"
+        yield f"  {count(one.planned - one.done)} of {count(one.planned)}: {label(one)}"
     if len(missing) > LISTED:
         yield f"  and {counted(len(missing) - LISTED, 'more combination')}"
     for one in suite.combinations:
         if one.done and not one.tested and not suite.covered:
-            yield f"no conclusive run: {one}"
-    if covered := coverage(suite):
-        yield "Covered by conclusive runs:"
-        yield from (f"  {name:<10} {text}" for name, text in covered.items())
-    if suite.covered:
-        if suite.covered.hints:
-            yield "Not tested:"
-            yield from (f"  {clean(it)}" for it in suite.covered.hints)
-        if not suite.is_conclusive:
-            yield f"The suite is inconclusive, because {_why_inconclusive(suite)}."
+            yield f"no conclusive run: {label(one)}"
+    if suite.covered and suite.covered.hints:
+        yield from ("", "Not tested:", *(f"  {clean(hint)}" for hint in suite.covered.hints))
 
 
 def _why_inconclusive(suite: Suite) -> str:
-    return "too few runs had a verdict" if suite.combinations else "there was no time for a run"
+    return "too few runs had a verdict" if suite.combinations else "no run has ended"
 
 
 def coverage(suite: Suite) -> dict[str, str]:
     """What a suite has tested, as rows of a table. They do not repeat what the user listed."""
     shares = suite.points.items()
     points = ", ".join(f"{count(hit.found)} of {counted(hit.tried, kind)}" for kind, hit in shares)
-    if not suite.covered:
+    if not (suite.covered and suite.combinations):
         return {"points": clean(points)} if points else {}
 
     def runs_by(name: str) -> str:
@@ -177,7 +208,7 @@ def coverage(suite: Suite) -> dict[str, str]:
             runs[str(getattr(it.spec, name))] += it.conclusive
         return ", ".join(f"{it} ({counted(n, 'run')})" for it, n in runs.most_common() if it)
 
-    faults = ", ".join(f"{it} ({count(n)})" for it, n in suite.covered.faults.items())
+    faults = ", ".join(f"{fault_name(name)} ({n:,})" for name, n in suite.covered.faults.items())
     rows = {
         "workloads": runs_by("workload_name"),
         "isolation": runs_by("isolation"),
@@ -189,18 +220,20 @@ def coverage(suite: Suite) -> dict[str, str]:
     return {name: clean(text) for name, text in rows.items() if text}
 
 
-def _details(failure: Failure, suite: Suite, out: Path) -> Iterator[str]:
-    yield f"  {shorten(failure.first.sentence)}"
+def _details(failure: Failure, suite: Suite, out: Path, width: int = 0) -> Iterator[str]:
+    yield from _wrapped(f"  {shorten(failure.first.sentence)}", width, 2)
     rows = [
         ("symptoms", symptoms(failure)),
         ("faults", f"{faults_of(failure, suite)}, {how_often(failure)}"),
-        ("needs", failure.shape),
+        ("needs", needs(failure)),
         ("began", change(failure)),
-        ("bisect", bisect_command(failure, out)),
     ]
-    for name, example in examples(failure):
+    for name, text in rows:
+        yield from _wrapped(f"  {name:<8} {text}", width, 11) if text else ()
+    rows = [("bisect", bisect_command(failure, out))]
+    for name, example in examples(failure)[: 1 if width else None]:  # A screen has few lines.
         report = example.folder and path_words(out / example.folder / "report.html")
-        rows += [(name, repeat_command(example, out)), ("", report)]
+        rows += [(name, repeat_command(example, out)), ("report", report)]
     if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
         rows.append(("to file", path_words(issue)))
     yield from (f"  {name:<8} {text}" for name, text in rows if text)
@@ -210,7 +243,7 @@ def repeat_command(example: Example, out: Path) -> str:
     """The command that shows a failure again. A new search may try other states first."""
     if example.folder and searches_states(example.spec):
         return folder_command("replay", out / example.folder)
-    return spec_command(example.spec)
+    return spec_command(named(example.spec))
 
 
 def examples(failure: Failure) -> list[tuple[str, Example]]:
@@ -228,7 +261,7 @@ def examples(failure: Failure) -> list[tuple[str, Example]]:
 def to_markdown(suite: Suite, out: Path) -> str:
     """A list of the failures and a table of the combinations, for the summary of a CI job."""
     rows = []
-    for one in suite.failures:
+    for one in filter(is_failure, suite.failures):
         parts = (f"{one.system}: {title(one)}", status(one), change(one), bisect_command(one, out))
         rows.append(f"- {inline('; '.join(filter(None, parts)))}")
     rows += [f"- Covered {name}: {inline(text)}" for name, text in coverage(suite).items()]
@@ -236,14 +269,10 @@ def to_markdown(suite: Suite, out: Path) -> str:
         rows += [f"- Not tested: {inline(it)}" for it in suite.covered.hints]
     rows += [""] if rows else []
     rows += ["| system | workload | faults | | runs |", "|---|---|---|---|---|"]
-    for it in suite.combinations:
-        cells = (
-            it.spec.target,
-            it.spec.workload,
-            ",".join(it.spec.asked_nemeses) or "none",
-            it.options,
-        )
-        rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(it)} |")
+    for made in suite.combinations:
+        spec = named(made.spec)
+        cells = spec.target, spec.workload, ",".join(spec.nemeses) or "none", made.options
+        rows.append(f"| {' | '.join(map(inline, cells))} | {words_of(made)} |")
     return "\n".join([*rows, "", ""])
 
 

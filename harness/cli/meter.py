@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import json
 import sys
+import time
+from collections.abc import Sequence
+from datetime import timedelta
+from math import inf
 from typing import TextIO
 
 import click
 from rich.console import Console as Terminal
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+from rich.live import Live
 from rich.text import Text
 
 from harness.reports.glyphs import fitting
@@ -17,29 +21,29 @@ from harness.reports.words import clean, count
 
 PARTS = 10
 """The number of progress lines if the output is not a terminal."""
+BAR = 16
+"""The width of the bar."""
 
 
 class Meter:
     """Shows how many of ``total`` runs have ended. The bar disappears when the context ends.
 
     Without a total, the first hundred runs get a line each, and then every hundredth run.
+    ``until`` is the end of the budget, in seconds since the epoch.
+
+    Attributes:
+        details: the lines below the bar. Another thread reads them, so replace them all at once.
     """
 
-    def __init__(self, total: int | None) -> None:
-        self._total = total
-        self._done = 0
+    def __init__(self, total: int | None, until: float = inf) -> None:
+        self._total, self._until, self._began = total, until, time.time()
+        self._done, self._words = 0, ""
+        self.details: Sequence[str] = ()
         self._stream = sys.stdout  # The bar replaces sys.stdout while it is shown.
-        self._bar: Progress | None = None
-        if self._stream.isatty():
-            self._bar = Progress(
-                BarColumn(),
-                MofNCompleteColumn(),
-                TextColumn("{task.description}", markup=False),
-                TimeRemainingColumn(),
-                console=Terminal(file=self._stream, highlight=False, markup=False, emoji=False),
-                transient=True,
-            )
-            self._task = self._bar.add_task("", total=total)
+        terminal = Terminal(file=self._stream, highlight=False, markup=False, emoji=False)
+        self._bar: Live | None = None
+        if self._stream.isatty() and terminal.is_interactive:
+            self._bar = Live(console=terminal, get_renderable=self._panel, transient=True)
 
     def __enter__(self) -> Meter:
         if self._bar is not None:
@@ -50,15 +54,29 @@ class Meter:
         if self._bar is not None:
             self._bar.stop()
 
-    def step(self, words: str) -> None:
-        """Adds 1 to the number of ended runs, and shows ``words`` beside this number."""
-        self._done += 1
+    def _progress(self) -> tuple[float, str]:
+        """The finished share, and the time until the last run or the budget ends, if known."""
+        used_s = max(time.time() - self._began, 0.001)
+        needed_s = used_s * self._total / self._done if self._total and self._done else inf
+        whole_s = max(used_s, min(needed_s, self._until - self._began))
+        left = f"{timedelta(seconds=round(whole_s - used_s))} left  " if whole_s < 1e9 else ""
+        return used_s / whole_s, left.removeprefix("0:")
+
+    def _panel(self) -> Text:
+        share, left = self._progress()
+        done = f"{count(self._done)} of {count(self._total)}  " if self._total else ""
+        lines = f"{'━' * round(share * BAR):─<{BAR}}  {done}{left}{self._words}", *self.details
+        text = "\n".join(_fit(line, self._stream) for line in lines)
+        return Text(text, no_wrap=True, overflow="crop")
+
+    def step(self, words: str, run: str = "") -> None:
+        """Counts a run that has ended. ``words`` are about all runs, and ``run`` about this one."""
+        self._done, self._words = self._done + 1, words
+        left = self._progress()[1] if run and not self._bar else ""
         if self._total is None and (self._done < 100 or not self._done % 100):
-            self.line(f"{count(self._done):>3}  {words}")
-        if self._bar is not None:
-            self._bar.update(self._task, advance=1, description=_fit(words, self._stream))
-        elif self._total and self._done * PARTS % self._total < PARTS:
-            self.line(f"{count(self._done)} of {count(self._total)}  {words}")
+            self.line(f"{count(self._done):>3}  {left}{run}")
+        elif not self._bar and self._total and self._done * PARTS % self._total < PARTS:
+            self.line(f"{count(self._done)} of {count(self._total)}  {left}{words}")
 
     def line(self, text: str) -> None:
         """Prints a line above the bar."""

@@ -67,6 +67,7 @@ class RunSummary:
         faults: the nemesis of each fault that took effect.
         operations: the number of successful operations.
         only_read: whether all of them were reads. Only suites determine it.
+        diskless: whether a power loss found all data folders unused. Only suites determine it.
         overloaded: whether the machine was so busy that the run may have suffered.
         cut: the phase in which the budget ended, if this has cost the run its verdict.
         folder: the folder of the run, if it stays.
@@ -98,6 +99,7 @@ class RunSummary:
     faults: tuple[str, ...] = field(default=(), kw_only=True)
     operations: int = field(default=0, kw_only=True)
     only_read: bool = field(default=False, kw_only=True)
+    diskless: bool = field(default=False, kw_only=True)
     overloaded: bool = field(default=False, kw_only=True)
     cut: str = field(default="", kw_only=True)
     folder: Path | None = field(default=None, kw_only=True)

@@ -9,8 +9,10 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core.errors import HarnessError
+from harness.core.fault_names import fault_name
 from harness.core.isolation import READ_COMMITTED, SNAPSHOT_ISOLATION
 from harness.core.plan import RunSpec
+from harness.core.protocols import HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.runs.plan import plugins
@@ -37,6 +39,10 @@ STRICTER = {
 """Workloads that call the same methods as another one, but demand more. Only the user knows
 whether they fit."""
 SIZES = (3, 1, 5)
+_OPTIONAL = ("action", "upgrade", "steady", "backlog", "handover", "rivals")
+"""Faults without advice, because few systems can have them, or another fault needs the same."""
+_OF_CONSENSUS = ("membership", "transfer", "snapshot")
+"""Faults with advice only if the system has a leader."""
 
 
 def unless_given(spec: RunSpec, **values: Any) -> RunSpec:
@@ -132,10 +138,11 @@ class Repertoire:
             needs["they need servers from --server or --compose"].append("faults")
         else:
             largest = replace(system.spec, nodes=max(self.sizes))
-            for name in plugins.found("nemeses"):
+            unfit = {*_OPTIONAL, *(() if isinstance(system.target, HasLeader) else _OF_CONSENSUS)}
+            for name in sorted(plugins.found("nemeses").keys() - unfit):
                 fits = NemesisTraits.of(plugins.nemesis(name)).least_nodes <= largest.nodes
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
-                    needs[why].append(name)
+                    needs[why].append(fault_name(name))
         for name, need in self._other_workloads():
             needs[need].append(name)
         yield from (f"{', '.join(names)}: {need}" for need, names in needs.items())
@@ -153,9 +160,9 @@ class Repertoire:
                 yield f"workload {name}", f"name it if {condition}"
         for name in (it for it in WEIGHTS if it not in (*self.workloads, *STRICTER)):
             kind = plugins.workload(name)
-            needed = map(
-                method_names, sorted(kind.functions - {*WorkloadTraits.of(kind).optional, "listen"})
-            )
+            functions = kind.functions - {*WorkloadTraits.of(kind).optional, "listen"}
+            needed = [*map(method_names, sorted(functions))]
             lacking = [it[0] for it in needed if not any(hasattr(system.caller, m) for m in it)]
-            if lacking and WEIGHTS[name] == max(WEIGHTS.values()):
+            is_related = any(hasattr(system.caller, m) for names in needed for m in names)
+            if lacking and is_related and WEIGHTS[name] == max(WEIGHTS.values()):
                 yield f"workload {name}", f"give the client {'() and '.join(lacking)}()"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf
 from typing import Protocol
@@ -74,20 +74,30 @@ class Executor(Protocol):
         """Stops all runs. Returns the results of those that had to remove their nodes first."""
 
 
-def run_series(strategy: Strategy, executor: Executor, budget: Budget = UNLIMITED) -> None:
+def run_series(
+    strategy: Strategy,
+    executor: Executor,
+    budget: Budget = UNLIMITED,
+    show: Callable[[Sequence[RunSpec]], None] = lambda _: None,
+) -> None:
     """Makes runs until the strategy has no more, or the budget ends. Closes the executor.
+
+    ``show`` gets the submitted runs that have not ended, the oldest first.
 
     Raises:
         KeyboardInterrupt: the user interrupted the series.
     """
-    is_enough = False
+    is_enough, pending = False, list[RunSpec]()
     try:
         while budget.left_s() > 0:
             while executor.has_room() and (spec := strategy.next()) is not None:
                 executor.submit(spec)
+                pending.append(spec)
+            show(pending)
             if not len(executor):
                 return
             for run in executor.ended():
+                pending = [spec for spec in pending if spec != run.spec]
                 is_enough = _deliver(run, strategy)
                 if run.interrupted:
                     raise KeyboardInterrupt

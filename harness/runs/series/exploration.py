@@ -8,6 +8,7 @@ from itertools import count
 
 from harness.core.plan import RunSpec
 from harness.core.points import searches_states
+from harness.reports.suites import label
 from harness.runs.series.driver import Budget
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.suite_log import SuiteLog
@@ -48,6 +49,6 @@ class Exploration:
     def learn(self, run: RunSummary) -> None:
         chosen = self._chosen.pop(run.spec.seed)
         if not (run.cut or self._explorer.counts(run)):
-            self._log.results.set_hints(self._log.number, self._explorer.hints)
+            self._log.say(f"{label(chosen)} does not fit this system, and is left out.", run)
         elif self._log.add(run, chosen) and not searches_states(run.spec):
             self._repeats += [chosen] * REPEATS

@@ -11,10 +11,13 @@ from dataclasses import replace
 from itertools import product
 from typing import Any
 
+from harness.core.fault_names import BUILT_IN, fault_name
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.points import searches_states
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
+from harness.privacy.public import public, redactor_for
+from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import can_damage
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
@@ -29,7 +32,7 @@ from harness.runs.series.themes import (
     THEMES,
     Theme,
 )
-from harness.suites.campaign import Combination, RunSummary
+from harness.suites.campaign import Combination, RunSummary, Suite
 
 LENGTHS = (1, 1, 1, 2, 1, 4)
 """A factor for the time limits of each pass through the themes. Then the combinations repeat."""
@@ -42,6 +45,7 @@ LEVEL_TURNS = (0, 1, 0, 0, 2, 0, 1)
 """Which of the isolation levels the runs of a workload get in turn."""
 ENOUGH = 3
 """Faults that fail this many runs, and pass none, get no more turns."""
+_ON_FILES = ("power", "crash", "disk", "unsynced", "laggard:snapshot-crash")
 _SHOWN = ("nodes", "isolation", "intensity", "rate", "concurrency", "time_limit_s")
 
 
@@ -57,7 +61,7 @@ class Explorer:
     """
 
     def __init__(self, spec: RunSpec, budget_s: float) -> None:
-        self.spec = replace(spec, seed=0, yes=False)
+        self.spec = replace(spec, nemeses=plugins.with_plugins(spec).nemeses, seed=0, yes=False)
         self._can = Repertoire(self.spec)
         self._scale = min(1.0, budget_s / FULL_BUDGET_S)
         self._shortest_all_s = max(SHORTEST_S, min(SHORTEST_ALL_S, budget_s // 2))
@@ -68,6 +72,7 @@ class Explorer:
         self._with_more_time: list[RunSpec] = []
         self._hurried: tuple[str, ...] | None = None
         """The faults that were inconclusive, until their run with more time has ended."""
+        self._is_diskless = False
         self.first = _combination(next(self._specs()))
         self.hints = [*self._can.hints()]
 
@@ -79,6 +84,22 @@ class Explorer:
                     yield _combination(spec)
                 while self._with_more_time:
                     yield _combination(self._with_more_time.pop())
+
+    def untested(self, suite: Suite) -> list[str]:
+        """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
+        can, tested = self._can, [made.spec for made in suite.combinations if made.tested]
+        largest = replace(self.spec, nodes=max(can.sizes))
+        effective = suite.covered.faults if suite.covered else {}
+        faults = [name for name in BUILT_IN if can.chooses_faults and name not in effective]
+        missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
+        for name, values in {**self._choices(), "workload": can.workloads}.items():
+            used = {getattr(spec, name) for spec in (*tested, self.first.spec)}
+            missed[:0] = [f"{name}={value}" for value in values if value and value not in used]
+        late = [f"{', '.join(missed)}: raise --budget"] if missed and can.workloads else []
+        return public([*late, *self.hints], redactor_for(self.spec))
+
+    def _choices(self) -> dict[str, list[Any]]:
+        return {"isolation": self._can.levels, "nodes": self._can.sizes}
 
     def _always_fails(self, spec: RunSpec) -> bool:
         """Whether these faults would only show a known failure again, and hide all others."""
@@ -94,6 +115,13 @@ class Explorer:
         if not searches_states(spec):
             self._ended[spec.asked_nemeses][run.exit_code] += 1
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
+        # A server that gets {data} may write later, for example at its first snapshot.
+        if run.diskless and spec.server and "{data}" not in spec.server and not self._is_diskless:
+            self._is_diskless = True
+            self.hints.insert(0, "power, crash, disk: let the server keep its files in {data}")
+        is_unfit = self._can.chooses_faults and any(map(self._lacks_disk, spec.asked_nemeses[:1]))
+        if is_inconclusive and is_unfit:
+            return False
         if spec.intensity != "brutal" and spec.nemeses == self._hurried:
             # If more time has not helped, the faults are inconclusive anyway.
             self._is_slow, self._hurried = not is_inconclusive, None
@@ -113,8 +141,7 @@ class Explorer:
 
     def _give_up(self, spec: RunSpec, reason: str) -> bool:
         """Stops choosing an unusual size or level that has never worked, if the spec has one."""
-        choices: dict[str, list[Any]] = {"isolation": self._can.levels, "nodes": self._can.sizes}
-        for name, values in choices.items():
+        for name, values in self._choices().items():
             value = getattr(spec, name)
             if value != getattr(self.first.spec, name) and value not in self._worked and values[0]:
                 if value in values:
@@ -196,14 +223,20 @@ class Explorer:
         system = self._can.system
         if faults := faults and self._can.chooses_faults:
             every = with_nemeses(replace(spec, nemeses=("all",)), system).nemeses
-            spec = replace(spec, nemeses=tuple(name for name in every if not can_damage(name)))
+            usable = (name for name in every if not (can_damage(name) or self._lacks_disk(name)))
+            spec = replace(spec, nemeses=tuple(usable))
         drawn = swarm(replace(spec, seed=seed), system, nemeses=faults)
         names = ("concurrency", *TRANSACTIONS, *(("intensity", "rate") if faults else ()))
         spec = replace(spec, nemeses=drawn.nemeses, options=drawn.options)
         return unless_given(spec, **{it: getattr(drawn, it) for it in names})
 
     def _is_possible(self, fault: str, spec: RunSpec) -> bool:
+        if self._lacks_disk(fault):
+            return False
         return fault == "all" or (not self._can.system.refusal(fault) and can_plan(spec, (fault,)))
+
+    def _lacks_disk(self, fault: str) -> bool:
+        return self._is_diskless and fault.startswith(_ON_FILES)
 
 
 def _workload(theme: Theme, workloads: list[str], turns: Counter[object]) -> str:

@@ -29,6 +29,7 @@ from harness.core.values import Record
 from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.engine import PreparedRun
 from harness.engine.overload import was_overloaded
+from harness.nemesis.kill import NO_DATA
 from harness.privacy.public import public, redactor_for
 from harness.reports import json_line
 from harness.runs.deadline import Deadline
@@ -238,6 +239,7 @@ class SuiteJob(Job):
         successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
         only_read = all(map(only_reads, successful))
         tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
+        tried = replace(tried, diskless=NO_DATA in (one.took_effect.words for one in record.faults))
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             tried = replace(tried, points=visits_of(record.faults, record.results))
         if tried.exit_code is ExitCode.VALID:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
+from harness.core.processors import cores
 from harness.core.remote import OnOtherMachines
 from harness.core.rng import derive
 from harness.core.verdict import ExitCode
@@ -131,7 +132,9 @@ def run_suite(
         else:
             executor = on_all_cores(job, jobs)
         strategy = Exploration(log, explorer, fits, part) if explorer else Matrix(log, specs, fits)
-        run_series(strategy, executor, part)
+        # Simulations are submitted in advance, so only the oldest ones take place.
+        most = None if scheduler or is_real(specs[0]) else jobs or cores()
+        run_series(strategy, executor, part, lambda pending: log.show(pending[:most]))
 
     try:
         simulators = {spec.runtime for spec in every if _has_own_time(spec, bool(scheduler))}
@@ -150,6 +153,8 @@ def run_suite(
         return error.exit_code
     finally:
         shutil.rmtree(scratch, ignore_errors=True)
+        if explorer:
+            log.results.set_hints(log.number, explorer.untested(log.results.suite(log.number)))
     return log.code
 
 

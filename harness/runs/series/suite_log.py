@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
@@ -13,7 +13,8 @@ from harness import reports
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode, worst_exit
 from harness.privacy.public import public, redactor_for
-from harness.reports.words import outcome, spec_command
+from harness.reports.suites import label, title
+from harness.reports.words import outcome, outcomes, spec_command
 from harness.runs.deadline import AFTER_LOAD_S
 from harness.runs.series.dead_ends import DeadEnds
 from harness.runs.series.job import scope_of
@@ -26,8 +27,11 @@ from harness.suites.grouping import Signs, group
 class Progress(Protocol):
     """Shows the progress of a suite."""
 
-    def step(self, words: str) -> None:
-        """Adds 1 to the number of ended runs, and shows ``words`` beside this number."""
+    details: Sequence[str]
+    """Lines that are visible until they are replaced."""
+
+    def step(self, words: str, run: str) -> None:
+        """Counts a run that has ended. ``words`` are about all runs, and ``run`` about this one."""
 
     def line(self, text: str) -> None:
         """Prints a line that stays visible."""
@@ -57,12 +61,25 @@ class SuiteLog:
     _numbers: dict[RunSpec, int] = field(init=False)
     _seen: set[Signs] = field(default_factory=set)
     _extra_s: list[float] = field(default_factory=list)
+    _words: Counter[str] = field(default_factory=Counter)
+    _failures: list[str] = field(init=False)
 
     def __post_init__(self) -> None:
         self.made = self.results.combinations(self.number)
         self._numbers = {made.spec: number for number, made in self.made.items()}
         for number, made in self.made.items():
             self._count(made.spec, self.results.visits(number))
+            self._words.update(made.words)
+        self._read_failures()
+
+    def _read_failures(self) -> None:
+        failures = self.results.suite(self.number).failures
+        self._failures = [f"✕ {one.system}  {title(one)}" for one in failures if one.symptoms]
+
+    def show(self, running: Sequence[RunSpec]) -> None:
+        """Shows the current runs, and the violations so far."""
+        runs = [f"  running  {label(Combination(spec))}, seed {spec.seed}" for spec in running]
+        self.progress.details = [*_first(runs), *_first(self._failures)]
 
     def _count(self, spec: RunSpec, visits: Mapping[str, int]) -> None:
         total = Counter(self.visits.get(scope_of(spec)))  # A thread may be sending the old one.
@@ -77,7 +94,7 @@ class SuiteLog:
         """Stores a run, unless the budget cut it short. Returns whether it is a new failure."""
         if run.cut:
             words = f"The budget ended in the phase “{run.cut}”, so this run does not count"
-            self._say(f"{words}: {spec_command(run.spec)}", run)
+            self.say(f"{words}: {spec_command(run.spec)}", run)
             return False
         if combination.spec not in self._numbers:
             self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
@@ -99,14 +116,21 @@ class SuiteLog:
                 self._seen.add(Signs(run.spec.target, one.word, one.kind, one.symptom, one.cause))
                 if len(group(self._seen)) > before:
                     is_new = True
-                    self._say(f"{combination}, seed {run.spec.seed}: {one.sentence}", run)
+                    self._read_failures()
+                    self.say(f"{label(combination)}, seed {run.spec.seed}: {one.sentence}", run)
         elif run.wall_s > run.spec.time_limit_s:
             self._extra_s.append(run.wall_s - run.spec.time_limit_s)
         if self.dead_ends.add(run):
             self.code = worst_exit([self.code, run.exit_code])
-            self._say(f"{combination} gets no more runs. {run.sentence}", run)
-        self.progress.step(f"{combination}: {outcome(run.word)}")
+            self.say(f"{label(combination)} gets no more runs. {run.sentence}", run)
+        self._words[run.word] += 1
+        self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
         return is_new
 
-    def _say(self, words: str, run: RunSummary) -> None:
+    def say(self, words: str, run: RunSummary) -> None:
+        """Prints a line about a run, without its secrets."""
         self.progress.line(public(words, redactor_for(run.spec)))
+
+
+def _first(lines: list[str], most: int = 6) -> list[str]:
+    return [*lines[:most], f"  and {len(lines) - most} more"] if len(lines) > most else lines
