@@ -175,7 +175,8 @@ def _wrapped(line: str, width: int, indent: int) -> list[str]:
 def _gaps(suite: Suite) -> Iterator[str]:
     """The runs that were repeated or are missing, and what was not tested."""
     for twice in suite.again:
-        yield f"repeated: seed {twice.spec.seed}, {label(Combination(twice.spec))}: {twice.sentence}"
+        name = label(Combination(twice.spec))
+        yield f"repeated: seed {twice.spec.seed}, {name}: {twice.sentence}"
     missing = left(suite)
     if missing:
         number = sum(it.planned - it.done for it in missing)

@@ -18,8 +18,7 @@ INTRODUCTION = """\
 
 In [`harness.toml`](your-system.md#harnesstoml), an option of `harness run` is a key of the table \
 `[run]`, without the leading dashes. “Key:” marks the exceptions. `--seeds`, \
-`--trials`, `--tries` and `--test-count` are spellings of one option. `harness run --help-all` \
-shows all options.
+`--trials`, `--tries` and `--test-count` are spellings of one option.
 
 For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
 shells use `zsh_source` or `fish_source`."""
@@ -82,7 +81,7 @@ def sections() -> Iterator[str]:
             continue
         yield "\n".join(it for it in items.values() if it not in of_run)
         if shared := [f"`{it.opts[0]}`" for it in options if items[it] in of_run]:
-            yield f"Like `harness run`, it takes {', '.join(shared)}."
+            yield f"As in `run`: {', '.join(shared)}."
 
 
 def grouped(items: dict[click.Option, str]) -> Iterator[str]:

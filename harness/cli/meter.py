@@ -41,9 +41,8 @@ class Meter:
         self.details: Sequence[str] = ()
         self._stream = sys.stdout  # The bar replaces sys.stdout while it is shown.
         terminal = Terminal(file=self._stream, highlight=False, markup=False, emoji=False)
-        self._bar: Live | None = None
-        if self._stream.isatty() and terminal.is_interactive:
-            self._bar = Live(console=terminal, get_renderable=self._panel, transient=True)
+        bar = Live(console=terminal, get_renderable=self._panel, transient=True)
+        self._bar = bar if self._stream.isatty() and terminal.is_interactive else None
 
     def __enter__(self) -> Meter:
         if self._bar is not None:

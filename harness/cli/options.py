@@ -81,10 +81,7 @@ class GroupedCommand(click.Command):
 
 
 out_option = click.option(
-    "--out",
-    type=click.Path(path_type=Path),
-    default=Path("runs"),
-    help="The folder of all runs.",
+    "--out", type=click.Path(path_type=Path), default=Path("runs"), help="The folder of all runs."
 )
 json_option = click.option(
     "--json", "as_json", is_flag=True, help="Print the result as one JSON object in the last line."

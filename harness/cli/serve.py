@@ -31,12 +31,7 @@ HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
 @click.command("serve")
 @out_option
 @click.option("--host", default="127.0.0.1", help="The address to listen on.")
-@click.option(
-    "--port",
-    type=click.IntRange(0, 65535),
-    default=8080,
-    help="The port to listen on.",
-)
+@click.option("--port", type=click.IntRange(0, 65535), default=8080, help="The port to listen on.")
 def serve_command(out: Path, host: str, port: int) -> None:
     """Show current runs, failures and reports on a read-only web page."""
     if not out.is_dir():
@@ -81,26 +76,15 @@ def make_app(out: Path, *, local: bool) -> Starlette:
         folder = out / request.path_params["run"]
         if not folder.resolve().is_relative_to(out.resolve()) or not is_run_folder(folder):
             raise HTTPException(404)
-        stored = folder / "report.html"
+        if (stored := folder / "report.html").is_file():
+            return HTMLResponse(stored.read_text(), headers=HEADERS)
         try:
-            text = (
-                stored.read_text()
-                if stored.is_file()
-                else html.render(build(with_cause(load_run(folder))))
-            )
+            text = html.render(build(with_cause(load_run(folder))))
         except HarnessError as error:
             raise HTTPException(500, str(error)) from error
         return HTMLResponse(text, headers=HEADERS)
 
-    return Starlette(
-        routes=[
-            Route("/", page),
-            Route("/{run:path}/report.html", report),
-            Mount("/", PublicFiles(directory=out)),
-        ],
-        middleware=[
-            Middleware(
-                TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost"] if local else ["*"]
-            )
-        ],
-    )
+    routes = Route("/", page), Route("/{run:path}/report.html", report)
+    hosts = ["127.0.0.1", "localhost"] if local else ["*"]
+    trusted = Middleware(TrustedHostMiddleware, allowed_hosts=hosts)
+    return Starlette(routes=[*routes, Mount("/", PublicFiles(directory=out))], middleware=[trusted])

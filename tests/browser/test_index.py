@@ -14,6 +14,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Error, Page, expect
 
+from harness.cli.report import write_index
 from harness.core.plan import Plan, RunSpec
 from harness.core.run import Ending
 from harness.core.verdict import ExitCode
@@ -119,6 +120,23 @@ def test_failures_appear_while_the_suite_runs(browser: Browser, served: Served) 
     assert folder.name in page.url
     assert messages == []
     context.close()
+
+
+@pytest.mark.parametrize("live", [False, True])
+def test_the_filter_hides_other_entries(browser: Browser, served: Served, live: bool) -> None:
+    served.fail(3, LOST, "apples are lost")
+    served.fail(4, LOST, "pears are lost")
+    with browser.new_context() as context:
+        page = context.new_page()
+        visit(page, served.address if live else write_index(served.out).as_uri())
+        page.get_by_label("Filter").fill("PEARS broken")
+        expect(page.locator("#hits")).to_have_text("1 of 4 entries")
+        if live:
+            served.fail(2, LOST, "more pears are lost")
+        expect(page.locator("tbody tr:visible")).to_have_count(2 if live else 1)
+        expect(page.locator(".failure")).to_be_hidden()
+        page.get_by_label("Filter").clear()
+        expect(page.locator(".failure")).to_be_visible()
 
 
 def test_only_the_folder_is_served_and_nothing_is_changed(served: Served) -> None:

@@ -6,12 +6,12 @@ import json
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from harness.cli import COMMANDS, main
-from tests.cli.commands import command, environment
+from harness.cli.run import run_command
+from tests.cli.commands import environment
 
 LOADED = "from harness.cli import main; main(); import json, sys; print(json.dumps([*sys.modules]))"
 SLOW = {"asyncio", "docker", "hypothesis", "importlib.metadata", "jinja2", "msgspec", "rich"}
@@ -52,19 +52,34 @@ def test_every_command_is_found(name: str, capsys: pytest.CaptureFixture[str]) -
 
 
 @pytest.mark.parametrize(
-    ("words", "found"), [("harness repl", "plain,replay"), ("harness run --ra", "plain,--rate")]
+    ("words", "found"),
+    [
+        ("harness repl", "plain,replay"),
+        ("harness run --ra", "plain,--rate"),
+        ("harness run --nemesis kill,stale-l", "plain,kill,stale-leader"),
+        ("harness run --nemesis = kill : le", "plain,leader"),
+        ("harness run --nemesis kill : all,parti", "plain,all,partition"),
+        ("harness run --nemesis unaware :", "plain,leader"),
+        ("harness run --workload ban", "plain,bank"),
+        ("harness suite --runtime net", "plain,netns"),
+        ("harness run --client sho", "file,sho"),
+    ],
 )
 def test_a_shell_completes_commands_and_their_options(
-    words: str, found: str, tmp_path: Path
+    words: str, found: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     number = str(len(words.split()) - 1)
     completion = {"_HARNESS_COMPLETE": "bash_complete", "COMP_WORDS": words, "COMP_CWORD": number}
-    done = subprocess.run(
-        command(),
-        cwd=tmp_path,
-        env=environment() | completion,
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    assert done.stdout.splitlines() == [found]
+    for name, value in completion.items():
+        monkeypatch.setenv(name, value)
+    assert main([]) == 0
+    assert capsys.readouterr().out.splitlines() == [found]
+
+
+def test_the_help_is_short_and_help_all_is_complete(capsys: pytest.CaptureFixture[str]) -> None:
+    def shown(flag: str) -> set[str]:
+        assert main(["run", flag]) == 0
+        return {*re.findall(r"(?m)^  (--[a-z-]+)", capsys.readouterr().out)}
+
+    assert len(shown("--help")) == 13 and "--help-all" in shown("--help")
+    assert shown("--help-all") > {option.opts[0] for option in run_command.params}

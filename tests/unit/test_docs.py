@@ -113,7 +113,7 @@ def test_every_command_and_option_exists(name: str) -> None:
         assert command in cli.commands, command
         known = getattr(import_module(f"harness.cli.{command}"), f"{command}_command").params
         options = set(re.findall(r"(?<!\S)(--[a-z-]+)", re.sub(r"(['\"]).*?\1", "", arguments)))
-        assert options <= {it for param in known for it in param.opts} | {"--help-all"}, arguments
+        assert options <= {it for param in known for it in param.opts}, arguments
 
 
 @pytest.mark.parametrize("name", PAGES)

@@ -15,6 +15,7 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader
 from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
+from harness.nemesis.rounds.base import Steering
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import why_left_out
 from harness.runs.plan.schedule import can_plan
@@ -41,8 +42,8 @@ whether they fit."""
 SIZES = (3, 1, 5)
 _OPTIONAL = ("action", "upgrade", "steady", "backlog", "handover", "rivals")
 """Faults without advice, because few systems can have them, or another fault needs the same."""
-_OF_CONSENSUS = ("membership", "transfer", "snapshot")
-"""Faults with advice only if the system has a leader."""
+_OF_STORES = ("membership", "transfer", "snapshot")
+"""Faults with advice only if the system has a leader, or is a library."""
 
 
 def unless_given(spec: RunSpec, **values: Any) -> RunSpec:
@@ -138,9 +139,12 @@ class Repertoire:
             needs["they need servers from --server or --compose"].append("faults")
         else:
             largest = replace(system.spec, nodes=max(self.sizes))
-            unfit = {*_OPTIONAL, *(() if isinstance(system.target, HasLeader) else _OF_CONSENSUS)}
+            is_store = isinstance(system.target, HasLeader) or self.spec.embedded
+            unfit = {*_OPTIONAL, *(() if is_store else _OF_STORES)}
             for name in sorted(plugins.found("nemeses").keys() - unfit):
-                fits = NemesisTraits.of(plugins.nemesis(name)).least_nodes <= largest.nodes
+                nemesis = plugins.nemesis(name)
+                fits = NemesisTraits.of(nemesis).least_nodes <= largest.nodes
+                fits &= not (system.application and isinstance(nemesis, Steering))
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
                     needs[why].append(fault_name(name))
         for name, need in self._other_workloads():

@@ -89,13 +89,16 @@ class Explorer:
         """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
         can, tested = self._can, [made.spec for made in suite.combinations if made.tested]
         largest = replace(self.spec, nodes=max(can.sizes))
-        effective = suite.covered.faults if suite.covered else {}
-        faults = [name for name in BUILT_IN if can.chooses_faults and name not in effective]
+        # More time does not help a fault whose own run was inconclusive.
+        tried = [made.spec.asked_nemeses for made in suite.combinations if not made.tested]
+        done = {names[0].partition(":")[0] for names in tried if names}
+        done.update(suite.covered.faults if suite.covered else ())
+        faults = [name for name in BUILT_IN if can.chooses_faults and name not in done]
         missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
         for name, values in {**self._choices(), "workload": can.workloads}.items():
             used = {getattr(spec, name) for spec in (*tested, self.first.spec)}
             missed[:0] = [f"{name}={value}" for value in values if value and value not in used]
-        late = [f"{', '.join(missed)}: raise --budget"] if missed and can.workloads else []
+        late = [f"{', '.join(missed)}: raise --budget"] if missed and tested else []
         return public([*late, *self.hints], redactor_for(self.spec))
 
     def _choices(self) -> dict[str, list[Any]]:

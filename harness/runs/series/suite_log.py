@@ -30,7 +30,7 @@ class Progress(Protocol):
     details: Sequence[str]
     """Lines that are visible until they are replaced."""
 
-    def step(self, words: str, run: str) -> None:
+    def step(self, words: str, run: str = "") -> None:
         """Counts a run that has ended. ``words`` are about all runs, and ``run`` about this one."""
 
     def line(self, text: str) -> None:

@@ -20,11 +20,11 @@ fn call(request: &Value) -> Result<Value, Error> {
     Ok(json!({"ok": response.body_mut().read_json::<Value>()?["value"]}))
 }
 
-fn main() {
+fn serve<'a>(threads: &'a thread::Scope<'a, '_>) {
     for line in io::stdin().lines().map_while(Result::ok) {
         let request: Value = serde_json::from_str(&line).expect("A request is JSON");
         // With --client-processes, requests overlap and have ids.
-        thread::spawn(move || {
+        threads.spawn(move || {
             let mut answer = call(&request).unwrap_or_else(|error| match error {
                 Io(cause) if cause.kind() == ConnectionRefused => json!({"fail": "refused"}),
                 _ => json!({"unknown": error.to_string()}),
@@ -33,4 +33,8 @@ fn main() {
             println!("{answer}");
         });
     }
+}
+
+fn main() {
+    thread::scope(|threads| serve(threads));
 }

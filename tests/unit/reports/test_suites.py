@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,6 +15,7 @@ from harness.core import causes
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.reports import index, suites
+from harness.runs.series.suite_log import SuiteLog
 from harness.store.results import Results
 from harness.suites.campaign import Combination, Example, RunSummary, Suite
 from harness.suites.novelty import Tested
@@ -65,6 +67,33 @@ def test_one_bug_is_one_failure_and_then_known(project: Project) -> None:
     second = project.summary(OLD, STALE, PASSED)
     assert second.count("✕") == 1
     assert "(known since 20" in second
+
+
+def test_a_terminal_gets_violations_last_and_whole_commands(project: Project) -> None:
+    suite = project.suite(OLD, replace(LOSS, sentence="It is gone. " * 20), TOO_LITTLE)
+    lines = [*suites.lines(suite, OUT, 60)]
+    assert [line[0] for line in lines if line.startswith(("▲", "✕"))] == ["▲", "✕"]
+    assert [line.split()[0] for line in lines if len(line) > 60] == ["repeat", "repeat"]
+    page = index.render(index.Index([], suite), OUT)
+    assert "Few." in page.partition("Without a verdict")[2] and page.count("new: ") == 1
+
+
+def test_people_read_new_names_and_programs_old_ones(project: Project) -> None:
+    suite = project.suite(OLD, replace(LOSS, spec=replace(SET, nemeses=("unaware",))))
+    page = index.render(index.Index([], suite), OUT)
+    assert "unaware" not in "".join([*suites.lines(suite, OUT), page])
+    assert "stale-leader" not in str(suites.to_data(suite, 1))
+    assert 'name="shop set unaware"' in suites.to_junit(suite, (), OUT)
+
+
+def test_the_progress_of_a_resumed_suite_has_its_earlier_failures(project: Project) -> None:
+    number, progress = project.suite(OLD, LOSS, TOO_LITTLE).number, Mock()
+    SuiteLog(project.results, number, project.out, 1, progress).show([SET] * 8)
+    assert progress.details[5:] == [
+        "  running  shop set partition, seed 0",
+        "  and 2 more",
+        "✕ shop  lost data",
+    ]
 
 
 def test_a_new_failure_names_its_commits(project: Project) -> None:

@@ -2,6 +2,7 @@
 
 from itertools import islice
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -99,7 +100,7 @@ def suite(client, monkeypatch, capsys):
     now = [0.0]
     monkeypatch.setattr("time.time", lambda: now[0])
 
-    def run(outcome, *more):
+    def run(outcome, *more, diskless=False):
         specs, began = [], now[0]
 
         def job(_, spec):
@@ -109,6 +110,7 @@ def suite(client, monkeypatch, capsys):
             word = RunOutcome.of(code).word
             ran: Any = {"operations": 9, "faults": ("kill",)} if code in (0, 1, 4) else {}
             failed: Any = {"kind": word, "symptom": "harm" * (code == 1)} if code else {}
+            ran["diskless"] = diskless and "power:all" in spec.nemeses
             wall_s = spec.time_limit_s + 20
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
 
@@ -135,6 +137,30 @@ def test_a_failure_is_repeated_and_the_summary_says_what_is_left(suite):
     assert sum(not it.nemeses for it in specs) > 1
     assert f"kill ({len(specs)})" in text and "workload append: give the client append()" in text
     assert "workload set" not in text and "missing" not in text
+
+
+def test_the_summary_names_what_the_budget_left_out_and_only_advice_that_fits(suite):
+    _, _, text = suite(lambda _: 0, "--budget=40")
+    head, first, *lines, last = text.splitlines()
+    assert "budget 40 s" in head and "00:05 left" in first and last.endswith("runs/index.html")
+    (missed,) = (line for line in lines if line.endswith("raise --budget"))
+    assert "workload=register, nodes=1, nodes=5, pause" in missed and "lost-responses" in missed
+    assert "kill" not in missed and "membership" not in missed
+    assert not any(word in text for word in ("remove_member", "--runtime sim", "enqueue"))
+
+
+@pytest.mark.parametrize("folder", ["", "{data}"])
+def test_disk_faults_are_left_out_if_the_server_has_no_data_folder(suite, folder):
+    server = f"--server={CLUSTER} {folder}"
+    code, specs, text = suite(lambda spec: 4 * ("power:all" in spec.nemeses), server, diskless=True)
+    assert code == 0 and "(new" not in text
+    assert any("disk:lost-sync" in spec.nemeses for spec in specs) == bool(folder)
+    assert ("inconclusive" in text) == bool(folder) != ("keep its files in {data}" in text)
+
+
+def test_an_interrupted_suite_does_not_blame_the_budget(suite):
+    code, _, text = suite(Mock(side_effect=KeyboardInterrupt))
+    assert code == 130 and "--resume" in text and "no time" not in text and "raise" not in text
 
 
 def test_a_rare_failure_is_counted_among_all_runs_with_its_faults(suite):

@@ -1,0 +1,55 @@
+"""Tests that the old and the new name of a fault are the same fault, and the list of faults."""
+
+from dataclasses import replace
+
+import pytest
+
+from harness.core.fault_names import BUILT_IN, NAMES, fault_id, fault_name
+from harness.core.plugins import PLUGGED
+from harness.hypothesis.faults import kinds_of
+from harness.runs.plan import plugins
+from harness.runs.plan.options import spec_from
+from harness.runs.plan.prepare import prepare
+from harness.runs.series.explorer import Explorer
+from tests.cli.commands import harness
+
+
+@pytest.mark.parametrize("old", sorted(NAMES.keys() - {"answers"}))
+def test_both_names_give_the_same_plan(old):
+    first, second = (spec_from({"runtime": "sim", "nemesis": name}) for name in (old, NAMES[old]))
+    assert prepare(first).plan == prepare(second).plan
+
+
+def test_branches_suites_and_properties_take_new_names():
+    name = "stale-leader:leader"
+    spec = spec_from({"runtime": "sim", "nemesis": name})
+    assert prepare(replace(spec, branches=(f"9000:1:{name}",))).plan.schedule
+    assert Explorer(spec, 60).first.spec.nemeses == ("unaware:leader",)
+    assert kinds_of(name)[0].family == "unaware"
+
+
+def test_a_plug_in_keeps_its_name(monkeypatch):
+    monkeypatch.setitem(PLUGGED["nemeses"], "bandwidth", object)
+    assert (fault_id("bandwidth"), fault_name("rate")) == ("bandwidth", "rate")
+
+
+def test_each_fault_has_one_short_line(tmp_path):
+    assert sorted(BUILT_IN) == [*plugins.found("nemeses")]
+    lines = harness("list", "nemeses", cwd=tmp_path).stdout.splitlines()
+    listed = [line.split()[0] for line in lines if line.startswith("    ")]
+    assert listed == [*map(fault_name, BUILT_IN)] and max(map(len, lines)) <= 80
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        ("list nemeses laggard", "lagging-follower:snapshot"),
+        ("list nemeses all", "stale-leader (also called unaware)"),
+        ("list nemeses stale-leeder", "did you mean stale-leader?"),
+        ("run --nemesis stale-leader:x", "there are: stale-leader:leader"),
+        ("run --nemesis stale-leader,unaware", "'stale-leader' is named twice"),
+    ],
+)
+def test_variants_and_errors_have_the_new_names(tmp_path, arguments, words):
+    done = harness(*arguments.split(), cwd=tmp_path)
+    assert words in done.stdout + done.stderr
