@@ -25,7 +25,7 @@ FILTER = r"""
 const field = document.querySelector('#filter');
 function filter(page) {
   const words = field.value.toLowerCase().split(/\s+/);
-  const all = [...page.querySelectorAll('article, tbody tr, li')];
+  const all = [...page.querySelectorAll('article, tbody tr')];
   for (const row of all) row.hidden = !words.every(w => row.textContent.toLowerCase().includes(w));
   const shown = all.filter(row => !row.hidden).length;
   document.querySelector('#hits').textContent = field.value && `${shown} of ${all.length} entries`;

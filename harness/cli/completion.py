@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 
 import click
@@ -24,6 +25,8 @@ def complete(_: click.Context, option: click.Parameter, typed: str) -> list[Comp
         names = ["all", "none", *map(fault_name, plugins.found("nemeses"))]
         if colon and fault_id(family) in plugins.found("nemeses"):
             names = [f"{family}:{name}" for name in plugins.nemesis(fault_id(family)).variants]
+    if f"{flag}={typed}" in os.environ.get("COMP_WORDS", "").split():
+        before = f"{flag}={before}"  # Zsh and fish replace the whole word.
     items = [CompletionItem(before + comma + name) for name in names if name.startswith(last)]
     return items or [CompletionItem(typed, "file")]
 
