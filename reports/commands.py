@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.core.crash_findings import START_FILE
+from harness.core.isolation import SERIALIZABLE
 from harness.core.outcome import RunOutcome
-from harness.core.plan import VM, RunSpec
+from harness.core.plan import VM, Plan, RunSpec
 from harness.core.run import RunRecord
 from harness.privacy.public import has_secret
 from harness.reports.words import clean, folder_command, path_words, run_command
+
+_NOT_A_MATTER_OF_TIME = "had no effect|meant for the leader|must return None|no write succeeded"
+"""A longer run would be inconclusive for these reasons again."""
+_WEAK_LEVEL = r"asked for (?!serializable)[\w ]+, which allows this|allows some races"
+"""These causes have no id."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +40,8 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     For a run, the first command repeats it.
     """
     found = _offered(record)
-    plan = record.plan
-    wanted = ["crash", "seeds", "more", "shrink", "again", "check"]
+    plan, reasons = record.plan, record.ending.adequacy.reasons
+    wanted = ["crash", "setting", "seeds", "more", "shrink", "again", "check"]
     if plan is not None and plan.shrunk_from:
         wanted = ["explain", "again"]
     elif plan is not None and plan.simulated and not has_cause:
@@ -42,6 +49,8 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
         wanted.insert(0, "explain")
     elif _needs_more_time(record):
         wanted.insert(0, "check")
+    elif reasons and all(re.search(_NOT_A_MATTER_OF_TIME, reason) for reason in reasons):
+        wanted.remove("more")
     best = next((it for it in wanted if it in found), None)
     return tuple(replace(it, is_next=name == best) for name, it in found.items())
 
@@ -76,6 +85,8 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             )
             words = "Sends more requests over a longer time."
             found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
+        if plan.follows and (command := _with_other_setting(record, plan)):
+            found["setting"] = command
     if record.crash:
         words = "Starts the server on the stored files, and checks its answers."
         found.pop("replay", None)
@@ -98,6 +109,18 @@ def _offered(record: RunRecord) -> dict[str, Command]:
                 explain = folder_command("explain", folder)
                 found["explain"] = Command("Find when it went wrong", explain, words)
     return found
+
+
+def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
+    """A run without the setting that probably decided the outcome."""
+    spec, ending = plan.spec, record.ending
+    if ending.cause and re.search(_WEAK_LEVEL, " ".join(ending.cause.evidence)):
+        command = run_command(replace(plan, spec=replace(spec, isolation=SERIALIZABLE)))
+        return Command("Ask for serializable", command, "Shows if a stronger level prevents this.")
+    if spec.nemeses and re.search("too little: (no write succeeded|none of)", ending.sentence):
+        command = run_command(replace(plan, spec=replace(spec, nemeses=(), optional=())))
+        return Command("Try it without faults", command, "Shows if the client works at all.")
+    return None
 
 
 def _check_again(record: RunRecord, folder: Path) -> Command:

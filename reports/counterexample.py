@@ -16,7 +16,7 @@ from harness.core.operations import ANSWERED, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.values import show
 from harness.core.verdict import Anomaly, LaneSegment
-from harness.reports.words import clean, counted, joined, numeral, shorten
+from harness.reports.words import LONGEST, clean, counted, joined, numeral, shorten, without_middle
 
 CONTEXT_LIMIT = 12
 """How many concurrent operations are shown beside a counterexample."""
@@ -67,14 +67,14 @@ class ShownOperation:
             # The result of a snapshot or a batch says more than its request.
             if not reads and (item.call.f in ANSWERED or not item.call.function.result):
                 words = f"{item.call.f} {show(item.result)}"
-            if reads and len(words) > LABEL:
+            if (reads or item.call.function.reads) and len(words) > LABEL:
                 name = item.call.function.method or item.call.f
                 words = f"{name} → {counted(len(item.result), 'element')}"
         if item.call.function.spread and len(words) > LABEL:
             words = f"{item.call.f} …"  # Cut-off arguments say less than the step's sentence.
         missing = f", {self.lacks} missing" if self.lacks else ""
         failed = " failed" if item.outcome is Outcome.FAIL else ""
-        return shorten(words, LABEL) + missing + failed
+        return without_middle(words, LABEL) + missing + failed
 
     @property
     def label(self) -> str:
@@ -119,6 +119,12 @@ class Counterexample:
         edges = (at for it in self.lane for at in (it.start, it.end) if at is not None)
         return sorted({*found, *(at for at in edges if found[0] < at < found[-1])})
 
+    def bar(self, actor: ShownOperation) -> tuple[int, int]:
+        """The start and the width of an operation's bar on a narrow screen, in percent."""
+        times, call = [*self.instants(self.actors), None], actor.operation
+        left, right = (100 * times.index(at) // (len(times) - 1) for at in (call.start, call.end))
+        return left, max(right - left, 1)
+
     def sentence(self, actor: ShownOperation) -> str:
         """Describes an operation in a sentence.
 
@@ -126,7 +132,7 @@ class Counterexample:
         been legal, if they are known.
         """
         item = actor.operation
-        words = actor.step or f"Process {item.process}: {actor.words}."
+        words = actor.step or f"{item.who.capitalize()}: {actor.words}."
         if not actor.culprit:
             return words
         complete = not self.legal or any(known in words for known in LEGAL_WORDS)
@@ -153,7 +159,7 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
         ShownOperation(
             operation=item,
             number=number,
-            step=shorten(steps.get(item.index, "")),
+            step=without_middle(steps.get(item.index, ""), LONGEST),
             culprit=item.index == anomaly.culprit,
             lacks=lacking(record, item) if item.index == anomaly.culprit else 0,
         )
@@ -171,7 +177,7 @@ def counterexample_of(record: RunRecord, anomaly: Anomaly) -> Counterexample | N
         context=tuple(ShownOperation(it, None) for it in context[:CONTEXT_LIMIT]),
         context_missing=len(context[CONTEXT_LIMIT:]),
         lane=_clip(anomaly.lane, *window),
-        legal=shorten(joined(anomaly.legal), 60),
+        legal=joined(tuple(without_middle(value, 60) for value in anomaly.legal if value != "?")),
         key="it" if anomaly.key is None else shorten(show(anomaly.key), 18),
         window=window,
         faults=tuple(faults[:MOST_FAULTS]),

@@ -13,7 +13,7 @@ from harness.core.values import show
 from harness.reports.interleaving import BEGIN, END, places
 from harness.reports.isolation import Proof
 from harness.reports.svg import Picture, number, text_width
-from harness.reports.words import counted, numeral, shorten
+from harness.reports.words import counted, numeral, shorten, without_middle
 
 MOST_DRAWN = 12
 """A proof with more transactions has no picture."""
@@ -21,7 +21,7 @@ MOST_DRAWN = 12
 MOST_STEPS = 8
 """A box shows this number of steps, and all others at which an arrow begins or ends."""
 
-STEP = 48
+STEP = 80
 """The maximum length of a step, in characters."""
 
 WIDTH, MARGIN, HEAD, ROW, GAP, BEND = 860, 14, 28, 24, 26, 26
@@ -46,7 +46,7 @@ def draw(proof: Proof, name: str) -> Markup | None:
     marked |= {(it.after, then) for it, _, then in edges}
     known = {it.index: it for it in anomaly.transactions}
     shown = [known[it] for it in dict.fromkeys([*(it.before for it in anomaly.cycle), *known])]
-    texts = [shorten(words, STEP) for it in shown for words in it.words]
+    texts = [without_middle(words, STEP) for it in shown for words in it.words]
     texts += [f"{it.name}  {proof.about(it)}" for it in shown]
     box = max(220.0, *(text_width(it, 14) + 28 for it in texts))
     labels = [_label(it, known) for it in anomaly.cycle]
@@ -59,7 +59,9 @@ def draw(proof: Proof, name: str) -> Markup | None:
     top = float(MARGIN)
     for transaction in shown:
         own = {place for index, place in marked if index == transaction.index}
+        picture.raw(f'<g data-event="{transaction.index:d}">')
         rows = _box(picture, proof, transaction, own, (left, top, box))
+        picture.raw("</g>")
         heights |= {(transaction.index, place): y for place, y in rows.items()}
         top = rows[END] + 6 + GAP
     for count, ((edge, first, then), label) in enumerate(zip(edges, labels, strict=True)):
@@ -109,7 +111,7 @@ def _box(
         y = top + HEAD + 4 + ROW * row
         if shown in marked:
             picture.rect("marked", left + 5, y + 1, width - 10, ROW - 2, 4)
-        words = "…" if shown is None else shorten(transaction.words[shown], STEP)
+        words = "…" if shown is None else without_middle(transaction.words[shown], STEP)
         picture.text("step", left + 12, y + 17, words)
         heights |= {} if shown is None else {shown: y + ROW / 2}
     return heights

@@ -1,4 +1,4 @@
-"""The data of the page's plots and table, as JSON inside a script element."""
+"""The data of the page's plots and events, as JSON inside a script element."""
 
 from __future__ import annotations
 
@@ -9,20 +9,15 @@ import math
 from collections.abc import Sequence
 
 from harness.core.faults import FaultRecord
-from harness.core.operations import ANSWERED, Operation, Outcome
-from harness.core.steps import steps_of
-from harness.core.transactions import SELECT
+from harness.core.operations import Operation
 from harness.core.units import MILLISECOND, SECOND
-from harness.core.values import show
 from harness.reports import lanes
+from harness.reports.events import Event
 from harness.reports.figures import OUTCOMES, Figures
 from harness.reports.model import Report
 from harness.reports.palette import MARK, TINT, fault_colour
 from harness.reports.probability import Curve
-from harness.reports.words import clean, counted, shorten, split_words
-
-WORDS = ("ok", "failed", "unknown")
-"""The outcomes of operations, in the order of ``figures.OUTCOMES``."""
+from harness.reports.words import clean, split_words
 
 MOST_LANES = 24
 """The maximum number of processes that have their own lane in the plot."""
@@ -30,20 +25,8 @@ MOST_LANES = 24
 STEADY = 100 * MILLISECOND
 """The smallest clock offset that is drawn, in nanoseconds."""
 
-VIOLATION = "✕ violation"
-"""The mark of operations that violate a promise."""
 
-VALUE = 160
-"""The maximum length of a value in the table, in characters."""
-
-LIST = 60
-"""The maximum length of a list in the operations table, in characters.
-
-A longer list is cut, and the number of its elements is written before it.
-"""
-
-
-def data(report: Report, figures: Figures) -> str:
+def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
     """Everything that the plots need, as text for a ``<script type="application/json">``."""
     record = report.record
     end = max(record.duration_ns, 1)
@@ -81,26 +64,9 @@ def data(report: Report, figures: Figures) -> str:
         },
         "latency": decades(figures),
         "lanes": _client_lanes(report, figures),
-        "total": figures.total,
-        "marked": sorted(set(report.anomaly.operations)) if report.anomaly else [],
-        "culprit": report.anomaly.culprit if report.anomaly else None,
-        "wrong": wrong(report),
-        "rows": pack(figures.rows, unit),
+        "packed": pack(figures.rows, events, unit),
     }
     return escape(content)
-
-
-def wrong(report: Report) -> dict[int, str]:
-    """The operations that violate a promise, each with the text that marks its row."""
-    found = (it.culprit for result in report.record.results for it in result.anomalies)
-    words = {index: VIOLATION for index in found if index is not None}
-    for shown in report.counterexample.actors if report.counterexample else ():
-        if shown.lacks:
-            words[shown.operation.index] = f"{VIOLATION}: {shown.lacks} missing"
-    for it in report.proof.anomaly.transactions if report.proof else ():
-        outcome = "" if it.outcome is Outcome.OK else f", {WORDS[OUTCOMES.index(it.outcome)]}"
-        words[it.index] = f"{VIOLATION}: {clean(it.name)}{outcome}"
-    return words
 
 
 def decades(figures: Figures) -> tuple[float, float]:
@@ -134,48 +100,22 @@ def escape(content: object) -> str:
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
-def pack(rows: Sequence[Operation], unit: int = SECOND) -> str:
-    """Packs operations into a short text: columns as JSON, compressed with gzip, in base64.
+def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) -> str:
+    """Packs both tables into a short text: columns as JSON, compressed with gzip, in base64.
 
     The page unpacks them with ``DecompressionStream``.
     """
-    columns = {
-        "index": [item.index for item in rows],
-        "start": [round(item.start / unit, 6) for item in rows],
-        "end": [None if item.end is None else round(item.end / unit, 6) for item in rows],
-        "process": [item.process for item in rows],
-        "outcome": [OUTCOMES.index(item.outcome) for item in rows],
-        "node": [clean(item.node or "") for item in rows],
-        "f": [shorten(item.call.f, VALUE) for item in rows],
-        "key": [key_text(item) for item in rows],
-        "value": [value_text(item) for item in rows],
-        "error": [shorten(item.error or "", VALUE) for item in rows],
+    places = {event.id: place for place, event in enumerate(events)}
+    rows = {
+        "event": [places[item.index] for item in operations],
+        "end": [None if item.end is None else round(item.end / unit, 6) for item in operations],
+        "process": [item.process for item in operations],
+        "outcome": [OUTCOMES.index(item.outcome) for item in operations],
     }
-    content = json.dumps(columns, separators=(",", ":"))
+    columns = {name: [getattr(event, name) for event in events] for name in Event._fields}
+    columns["at"] = [round(event.at / unit, 6) for event in events]
+    content = json.dumps([rows, columns], separators=(",", ":"))
     return base64.b64encode(gzip.compress(content.encode("ascii"), 6, mtime=0)).decode("ascii")
-
-
-def key_text(item: Operation) -> str:
-    """The key as text for the table. For a transaction, all keys that it names."""
-    if item.call.key is None:
-        keys = dict.fromkeys(key for f, key, _ in steps_of(item.call) if f != SELECT)
-        return shorten(" ".join(map(show, keys)), LIST)
-    return shorten(show(item.call.key), VALUE)
-
-
-def value_text(item: Operation) -> str:
-    """The value of an operation for the table: the value that was sent, or else the result."""
-    call, answered = item.call, item.outcome is Outcome.OK
-    if call.value is None:
-        came = answered and (item.result is not None or call.function.reads)
-        text = shorten(show(item.result), VALUE) if came else ""
-        if isinstance(item.result, tuple) and len(text) > LIST:
-            return f"{counted(len(item.result), 'element')}: {shorten(text, LIST)}"
-        return text
-    if call.function.result and call.f not in ANSWERED:
-        return shorten(item.words(), VALUE)
-    filled = answered and isinstance(item.result, tuple)
-    return shorten(show(item.result if filled else call.value), VALUE)
 
 
 def _curve(curve: Curve) -> dict[str, object]:
@@ -197,6 +137,7 @@ def _curve(curve: Curve) -> dict[str, object]:
 def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:
     head, more = split_words(fault.words)
     return {
+        "id": clean(fault.id),
         "name": clean(f"{fault.id} {fault.kind}"),
         "words": head,
         "who": more,

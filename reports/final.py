@@ -169,6 +169,7 @@ def _checks(report: Report) -> list[str]:
     Each check that failed or is undecided has a sentence. The checks that passed are only listed.
     """
     out: list[str] = []
+    of_levels = report.isolation and report.isolation.result.reason
     passed, idle = list[str](), list[str]()
     for result in report.record.results:
         if result.verdict is Verdict.VALID:
@@ -176,7 +177,7 @@ def _checks(report: Report) -> list[str]:
         elif result is not report.failed_check:
             found = main_sentence(result)
             words = f"{outcome_style(result.verdict.value)[0]} {result.checker}: {found}"
-            shown = found in report.headline or found[1:] in report.level_line
+            shown = found in report.headline or (report.level_line and found == of_levels)
             out += [] if shown else _wrapped(shorten(words))
     out += _wrapped(f"✓ {', '.join(passed)}") if passed else []
     return out + (_wrapped(f"– nothing to judge: {', '.join(idle)}") if idle else [])

@@ -17,33 +17,33 @@ from markupsafe import Markup
 
 from harness.core.findings import finding
 from harness.core.isolation import describe_level
-from harness.core.operations import Operation
+from harness.core.node_logs import ESCAPE
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
 from harness.reports import (
     crashes,
     cycle,
     embedded,
+    events,
     final,
     issue,
     lanes,
-    logs,
     overview,
     timeline,
     words,
 )
 from harness.reports.counterexample import decisive, segment_words
-from harness.reports.figures import OUTCOMES, Figures, figures
+from harness.reports.figures import Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, clock_words, fault_summary, run_name
 from harness.reports.palette import properties
 from harness.reports.sequence import grid
-from harness.reports.words import clean, counted, fault_words, instant, numeral, shorten
+from harness.reports.words import clean, counted, fault_words, numeral
 
 PLOTTING = "uplot.min.js"
 """The plotting library: the unchanged upstream build of uPlot 1.6.32."""
-SCRIPTS = ("data.js", "plots.js", "page.js")
-ROWS = 25
+SCRIPTS = ("data.js", "plots.js", "events.js", "page.js")
+ROWS = 60
 _PLAIN = Markup(
     '<!doctype html>\n<html lang="en"><meta charset="utf-8"><title>{}</title><pre>{}</pre></html>\n'
 )
@@ -60,6 +60,10 @@ def _whole(report: Report, bug_report: str) -> str:
     record, example = report.record, report.counterexample
     marked = frozenset(report.anomaly.operations) if report.anomaly else frozenset()
     found = figures(record, report.violation_ns, marked)
+    merged, log_notes = events.merged(report, found.rows)
+    kinds = {event.kind for event in merged}
+    # Hundreds of operations per second would push the few log lines out of sight.
+    hidden = (events.REPEAT, events.OPERATION) if any(record.logs.values()) else ()
     inside = _inside(report)
     scripts = [asset(PLOTTING), "".join(asset(name) for name in SCRIPTS)]
     return page(
@@ -71,7 +75,7 @@ def _whole(report: Report, bug_report: str) -> str:
         record=record,
         plan=record.plan,
         licence=asset("uplot-license.txt"),
-        data=Markup(embedded.data(report, found)),
+        data=Markup(embedded.data(report, found, merged)),
         name=run_name(record),
         fault_summary=fault_summary(record),
         issue=bug_report or issue.text(report),
@@ -82,12 +86,10 @@ def _whole(report: Report, bug_report: str) -> str:
         figures=found,
         recorded=bool(found.total or record.faults or record.roles),
         sentences=_plot_sentences(report, found),
-        rows=_rows(report, found),
-        logs={
-            node: logs.of_node(record, node, report.violation_ns)
-            for node, text in record.logs.items()
-            if text
-        },
+        rows=_rows([event for event in merged if event.kind not in hidden]),
+        kinds=[(name, kind in kinds, kind not in hidden) for kind, name in enumerate(events.KINDS)],
+        nodes=sorted({event.node for event in merged} - {""}),
+        log_notes=log_notes,
         clock_words=clock_words(record),
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
         finding=finding,
@@ -226,10 +228,10 @@ def _caption(report: Report) -> str:
     )
     for shown in example.actors:
         for segment in example.lane:
-            if shown.culprit and len(segment.values) == 1 and decisive(segment, (shown,)):
+            if example.legal and len(segment.values) == 1 and decisive(segment, (shown,)):
                 value = segment_words(segment.values, decisive=False)
                 return f"{words} During {numeral(shown.number or 0)}, only {value} was possible."
-    return words
+    return f"{words} Legal values can come from other operations." if example.legal else words
 
 
 def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
@@ -265,31 +267,7 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
     }
 
 
-def _rows(report: Report, found: Figures) -> list[tuple[str, tuple[str, ...]]]:
-    """The rows that are visible without JavaScript: 25 around the violation, or the first ones."""
-    rows = found.rows
-    anomaly = report.anomaly
-    culprit = None if anomaly is None else anomaly.culprit
-    place = next((n for n, item in enumerate(rows) if item.index == culprit), 0)
-    first = max(0, min(place - ROWS // 2, len(rows) - ROWS))
-    timed = report.record.history.timed
-    wrong = embedded.wrong(report)
-    shown = rows[first : first + ROWS]
-    return [_row(item, wrong.get(item.index), timed=timed) for item in shown]
-
-
-def _row(item: Operation, violation: str | None, *, timed: bool) -> tuple[str, tuple[str, ...]]:
-    """The style and the cells of a row. The last cell is the outcome, or the ``violation``."""
-    outcome = embedded.WORDS[OUTCOMES.index(item.outcome)]
-    cells = (
-        instant(item.start, timed=timed),
-        "never" if item.end is None else instant(item.end, timed=timed),
-        "final" if item.final else f"p{item.process}",
-        clean(item.node or ""),
-        shorten(item.call.f, 40),
-        embedded.key_text(item),
-        embedded.value_text(item),
-    )
-    if violation:
-        return "bad", (*cells, violation)
-    return outcome, (*cells, outcome + (f": {shorten(item.error, 80)}" if item.error else ""))
+def _rows(merged: Sequence[events.Event]) -> list[events.Event]:
+    """The events that are visible without JavaScript: those up to the violation, or the last."""
+    end = next((n + 5 for n, event in enumerate(merged) if event.id == "violation"), len(merged))
+    return [event._replace(text=ESCAPE.sub("", event.text)) for event in merged[:end][-ROWS:]]

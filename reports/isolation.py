@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -35,6 +36,12 @@ LEVEL_WORDS = {
     Verdict.UNKNOWN: "no violation found",
 }
 
+_OPENINGS = {
+    "asked for": "The clients asked for",
+    "held to": "The test requires",
+    "kept": "The database kept",
+    r"(?=\d|at least)": "The check found ",
+}
 _OUTCOMES = {Outcome.OK: "", Outcome.FAIL: "aborted", Outcome.INFO: "outcome unknown"}
 
 
@@ -78,10 +85,10 @@ class Proof:
         return cls(anomaly, {it.index: it for it in found}, faults, database, extras)
 
     def about(self, transaction: ShownTransaction) -> str:
-        """Who ran a transaction, and how it ended if it did not commit: ``p3 at n1, aborted``."""
+        """Who ran a transaction, and its end unless it committed: ``process 3 at n1, aborted``."""
         who = ""
         if known := self.operations.get(transaction.index):
-            who = "final" if known.final else f"p{known.process}"
+            who = known.client
             who += f" at {server}" if (server := self.database.server(known)) else ""
         return ", ".join(filter(None, (who, _OUTCOMES[transaction.outcome])))
 
@@ -181,9 +188,11 @@ class Isolation:
 
     @property
     def line(self) -> str:
-        """For example: ``Asked for serializable; kept snapshot isolation; 3 write skews.``"""
-        words = shorten(self.result.reason).rstrip(".")
-        return f"{words[:1].upper()}{words[1:]}."
+        """The check's summary in sentences: ``The clients asked for serializable. The run …``"""
+        parts = shorten(self.result.reason).rstrip(".").split("; ")
+        for start, words in _OPENINGS.items():
+            parts = [re.sub(f"^{start}", words, part) for part in parts]
+        return " ".join(f"{part[:1].upper()}{part[1:]}." for part in parts)
 
     @property
     def levels(self) -> Mapping[str, Verdict]:

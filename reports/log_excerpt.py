@@ -7,6 +7,7 @@ from collections.abc import Callable
 from itertools import islice
 
 from harness.analysis.crash_log import CRASH, FATAL, quoted, severity
+from harness.core.node_logs import ESCAPE
 from harness.core.run import RunRecord
 from harness.reports.logs import run_time
 from harness.reports.words import counted
@@ -61,7 +62,7 @@ def version_line(record: RunRecord) -> str:
 
 def _lines(log: str) -> list[str]:
     """The lines without colours, empty lines and Python's underlines."""
-    return [it for it in re.sub(r"\x1b\[[\d;]*m", "", log).splitlines() if it.strip(" \t^~")]
+    return [it for it in ESCAPE.sub("", log).splitlines() if it.strip(" \t^~")]
 
 
 def _stack(lines: list[str], first: int) -> range:

@@ -1,18 +1,14 @@
-"""Prepares the log of a node for the report.
-
-Adds to its lines the time since the start of the load, and marks when the violation happened.
-"""
+"""Finds the run time of each line in the log of a node."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
 
-from harness.core.effects import EffectSpan
+from harness.core.node_logs import NodeLog
 from harness.core.run import RunRecord
-from harness.core.units import SECOND, show_ms
-from harness.reports.skewed_times import true_times
+from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.reports.skewed_times import SLACK_NS, true_times
 
 TIME = re.compile(r"(?<!\d)(\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9}))?(?!\d)")
 ZONE = re.compile(r"([+-])([01]\d):?([0-5]\d)(?![\d:])")
@@ -23,78 +19,46 @@ EARLY = 600 * SECOND
 
 Lines outside this period get no run time.
 """
-BEFORE = 12
-"""The number of lines that are shown before the violation."""
-EARLIER, LATER = 20_000, 40_000
-"""The maximum length of ``Log.earlier`` and of ``Log.text``, in characters."""
+PROMPT = 50 * MILLISECOND
+"""A line's own time is used if the line arrived this soon after it, because it is more exact."""
 
 
-@dataclass(frozen=True, slots=True)
-class Log:
-    """The log of a node in two parts, as the page shows it.
+def line_times(
+    record: RunRecord, node: str, lines: Sequence[str], received_ns: Sequence[int] = ()
+) -> Iterator[tuple[int, bool]]:
+    """The run time of each line, and whether it is known. Times never go back.
 
-    ``found`` is true if the log has lines that were written after the violation. In this case,
-    ``text`` starts a few lines before the violation, and ``earlier`` has the lines before ``text``.
-    Otherwise ``text`` is the end of the log, and ``earlier`` is empty.
-
-    ``clock`` describes the node's wall clock, if it differed from the harness's.
+    A line that has no time of arrival gets its own time, corrected for the node's clock. If that is
+    missing too, it follows the line before it. A log without any time is at the end of the run.
     """
-
-    earlier: str
-    text: str
-    found: bool
-    clock: str = ""
-
-
-def of_node(record: RunRecord, node: str, at_ns: int | None) -> Log:
-    """The log of a node. ``at_ns`` is the time of the violation, in run nanoseconds."""
-    text, zero_ns, clock = record.logs[node], record.wall_ns, record.machine_clocks.get(node)
-    skews = [it for fault in record.faults for it in fault.spans(node=node) if it.skew]
-    words = []
-    if clock is not None:
-        offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
-        how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
-        words.append(f"The wall clock of this machine was {how} the harness's (± {error}).")
-        zero_ns = None if zero_ns is None else zero_ns + offset_ns
-    if skews:
-        words.append("Faults skewed this server's clock, so some times in its log are wrong.")
-    if words and zero_ns is not None:
-        words.append("The times in seconds on the left are corrected.")
-        words += ["A question mark means that several times are possible."] * bool(skews)
-    return replace(view(text, zero_ns, record.duration_ns, at_ns, skews), clock=" ".join(words))
+    zero_ns, end_ns = record.wall_ns, record.duration_ns
+    if zero_ns is not None and node in record.machine_clocks:
+        zero_ns += record.machine_clocks[node].wall_offset_ns
+    stamps = [None if zero_ns is None else run_time(line, zero_ns, end_ns) for line in lines]
+    skews = [span for fault in record.faults for span in fault.spans(node=node) if span.skew]
+    rest = stamps[len(received_ns) :]
+    corrected = iter(true_times([stamp for stamp in rest if stamp is not None], skews, end_ns))
+    possible = [
+        [stamp if stamp is not None and 0 <= received - stamp < PROMPT else received]
+        for stamp, received in zip(stamps, received_ns, strict=False)
+    ] + [[] if stamp is None else next(corrected) for stamp in rest]
+    last = next(filter(None, possible), [end_ns])[0]
+    for times in possible:
+        last = max([last, *times[:1]])
+        yield last, len(times) == 1 and last - times[0] < SLACK_NS
 
 
-def view(
-    text: str, zero_ns: int | None, end_ns: int, at_ns: int | None, skews: Sequence[EffectSpan] = ()
-) -> Log:
-    """Marks the violation in a log, and adds the run time to each line that has a time of day.
-
-    Args:
-        text: the log as the node wrote it.
-        zero_ns: the wall clock (UTC) at run time zero. Without it no times are added.
-        end_ns: the length of the run.
-        at_ns: the time of the violation, in run nanoseconds.
-        skews: the effects that changed the server's clock.
-    """
-    lines: list[str] = []
-    place = None
-    written = text.splitlines()
-    shown_ns = [None if zero_ns is None else run_time(it, zero_ns, end_ns) for it in written]
-    possible = iter(true_times([it for it in shown_ns if it is not None], skews, end_ns))
-    for line, has_time in zip(written, shown_ns, strict=True):
-        if has_time is None:
-            lines.append(line)
-            continue
-        times = next(possible)
-        if place is None and at_ns is not None and times[0] >= at_ns:
-            place = len(lines)
-            lines.append(f"{at_ns / SECOND:9.3f} s  ──── ✕ violation ────")
-        lines.append(f"{'?':>9} s  {line}" if times[1:] else f"{times[0] / SECOND:9.3f} s  {line}")
-    if place is None:
-        return Log("", "\n".join(lines)[-LATER:], found=False)
-    first = max(0, place - BEFORE)
-    earlier, shown = "\n".join(lines[:first]), "\n".join(lines[first:])
-    return Log(earlier[-EARLIER:], shown[:LATER], found=True)
+def notes(record: RunRecord, node: str, log: NodeLog) -> Iterator[str]:
+    """Sentences about what is missing in a log, and about the source of its times."""
+    for part, size in zip(("first", "last"), log.cut, strict=True):
+        if size > 0:
+            yield f"the {part} {size:,} bytes are left out. They are in nodes/{node}/log.txt."
+    if log.text and not log.received_ns and not (record.plan and record.plan.simulated):
+        yield "the times come from the lines, corrected for known skew. “?” is an unknown time."
+        if clock := record.machine_clocks.get(node):
+            offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
+            how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
+            yield f"the wall clock of this machine was {how} the harness's (± {error})."
 
 
 def run_time(line: str, zero_ns: int, end_ns: int) -> int | None:

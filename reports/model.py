@@ -118,8 +118,8 @@ class Report:
     @property
     def level_line(self) -> str:
         """The isolation level that was kept. Empty if there is none, or the headline has it."""
-        line = self.isolation.line if self.isolation else ""
-        return "" if line[1:-1] in self.headline else line
+        levels = self.isolation
+        return levels.line if levels and levels.result.reason[1:] not in self.headline else ""
 
     @property
     def outcome(self) -> RunOutcome:
@@ -350,7 +350,7 @@ def _notes(
         case RunOutcome.INCONCLUSIVE:
             sentence, reasons = record.ending.sentence, record.ending.adequacy.reasons
             more = "This run does not show whether the system is correct."
-            notes = [f"{clean(it)}." for it in reasons if it not in sentence]
+            notes = [f"Also, {clean(reason)}." for reason in reasons if reason not in sentence]
             notes += [more] if plan else []
     remarks = map(clean, record.ending.remarks)
     return (*(it for it in remarks if it not in " ".join(found_causes)), *notes)

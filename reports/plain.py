@@ -20,6 +20,7 @@ from harness.core.units import SECOND
 from harness.reports.figures import OUTCOMES
 from harness.reports.progress import Progress
 from harness.reports.words import (
+    fault_words,
     noticed_words,
     options_line,
     outcome_style,
@@ -98,7 +99,7 @@ def fault_line(record: FaultRecord) -> str:
 
     For example: ``fault F2 partition n1 n2 | n3 n4 n5 (leader was n2): began``.
     """
-    head = f"fault {record.id} {record.kind} {record.words}".rstrip()
+    head = f"fault {record.id} {fault_words(record)}"
     if record.error is not None:
         return f"{head}: FAILED: {record.error}"
     if record.ended_ns is None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from harness.core.sequences import Cell, Row
 from harness.core.verdict import Anomaly
 from harness.reports.textline import WIDTH
-from harness.reports.words import columns, numeral, shorten
+from harness.reports.words import columns, numeral, shorten, without_middle
 
 MOST_COLUMNS = 12
 LONGEST_CELL = 18
@@ -81,7 +81,7 @@ def _ascending(row: Row, shown: list[int | None]) -> Iterator[dict[int | None, C
 def _styled(cell: Cell | None) -> tuple[str, str]:
     if cell is None:
         return "", ""
-    text = shorten(cell.text, LONGEST_CELL)
+    text = without_middle(cell.text, LONGEST_CELL)
     if cell.wrong:
         return ("wrong", f"✕ {text}") if text else ("wrong absent", "✕ missing")
     return ("seen", text) if text else ("absent", "–")

@@ -40,7 +40,7 @@ def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
     record = public_record(record)
     wrong = {n for result in record.results for it in result.anomalies for n in it.operations}
     calls = record.history.operations
-    steps = [(it.start, 1, _operation(it, record.plan, wrong), it.index in wrong) for it in calls]
+    steps = [(it.start, 1, _operation(it, wrong), it.index in wrong) for it in calls]
     steps += [(_began(fault), 0, _fault(fault), False) for fault in record.faults]
     steps.sort(key=lambda step: step[:2])
     rows = [(f"{number}", *it[2]) for number, it in enumerate(steps, 1) if it[3] or not only_marked]
@@ -116,13 +116,9 @@ def _options(plan: Plan) -> str:
     return clean(f"{words}{counted(len(plan.clients), 'client')}, seed {spec.seed}, {plan.runtime}")
 
 
-def _operation(item: Operation, plan: Plan | None, wrong: set[int]) -> tuple[str, str, str]:
+def _operation(item: Operation, wrong: set[int]) -> tuple[str, str, str]:
     at = f" at {item.node}" if item.node else ""
-    client = f"p{item.process}{at}"
-    if item.final:
-        client = f"final{at}"
-    elif plan is not None:
-        client = f"client {item.process % max(1, len(plan.clients))}{at}"
+    client = f"{item.client}{at}"
     key = "" if item.call.key is None else f" on {show(item.call.key)}"
     cross = "  ✕" if item.index in wrong else ""
     return instant(item.start), clean(client), shorten(f"{item.words()}{key}{_end(item)}") + cross

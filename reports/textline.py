@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.core.operations import FIRST_FINAL
 from harness.core.verdict import LaneSegment
 from harness.reports.counterexample import Counterexample, ShownOperation, decisive, segment_words
 from harness.reports.timescale import Need, Scale, scale
@@ -60,11 +59,10 @@ class _Drawing:
 
     def lines(self) -> tuple[str, ...]:
         example = self.example
-        rows = tuple(dict.fromkeys(shown.operation.process for shown in example.actors))
-        heads = ["final" if process >= FIRST_FINAL else f"p{process}" for process in rows]
-        head = INDENT + 2 + max(len(name) for name in [*heads, example.key])
+        names = {shown.operation.process: shown.operation.client for shown in example.actors}
+        head = INDENT + 2 + max(len(name) for name in [*names.values(), example.key])
         place = self._places(head)
-        lines = [self._row(process, name, place) for process, name in zip(rows, heads, strict=True)]
+        lines = [self._row(process, name, place) for process, name in names.items()]
         if example.lane:
             lines.append(self._lane(place, head))
         for fault in example.faults:

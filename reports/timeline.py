@@ -18,7 +18,7 @@ from harness.reports.counterexample import Counterexample, ShownOperation, decis
 from harness.reports.palette import fault_colour
 from harness.reports.svg import Picture, text_width
 from harness.reports.timescale import Need, Scale, scale
-from harness.reports.words import clean, counted, instant, numeral, shorten, span
+from harness.reports.words import counted, fault_words, instant, numeral, shorten, span
 
 WIDTH = 1080.0
 LEFT = 128.0
@@ -70,7 +70,9 @@ def draw(example: Counterexample, name: str, *, context: bool = False) -> Markup
     _draw_rows(picture, bars, layout)
     _draw_edges(picture, example, layout)
     for shown in bars:
+        picture.raw(f'<g data-event="{shown.operation.index:d}">')
         _draw_bar(picture, shown, example, layout)
+        picture.raw("</g>")
     _draw_lane(picture, example, layout)
     description = " ".join(example.sentence(shown) for shown in example.actors)
     if context:
@@ -137,8 +139,7 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
         # The band covers the operations. The text above them names the fault.
         picture.rect(f"tint {colour}", left, top, right - left, layout.height - top - 10)
         picture.rect(f"pole {colour}", left, y - 11, 2, top - y + 11)
-        when = span(began, fault.ended_ns)
-        words = f"{clean(f'{fault.id} {fault.kind}')} {shorten(fault.words, 70)}, {when}"
+        words = f"{fault.id} {shorten(fault_words(fault), 80)}, {span(began, fault.ended_ns)}"
         wide = text_width(words, 13, bold=True)
         x = max(EDGE, min(left + 7, layout.right - wide))
         picture.text(f"fault {colour}", x, y, words)
@@ -153,7 +154,7 @@ def _draw_rows(picture: Picture, bars: Sequence[ShownOperation], layout: _Layout
         mine = [shown.operation for shown in bars if shown.operation.process == process]
         nodes = ", ".join(dict.fromkeys(item.node for item in mine if item.node))
         picture.line("row", LEFT, y, layout.start(mine[0]), y)
-        picture.text("who", EDGE, y - 3 if nodes else y + 5, mine[0].who.removeprefix("the "))
+        picture.text("who", EDGE, y - 3 if nodes else y + 5, mine[0].client)
         if nodes:
             words = nodes if OR_PEER in nodes else f"talks to {nodes}"
             picture.text("small", EDGE, y + 13, shorten(words, 18))

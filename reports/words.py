@@ -54,7 +54,7 @@ def clean(text: str, keep: str = "") -> str:
     """
     if text.isprintable():
         return text
-    return "".join(_visible(letter, keep) for letter in text)
+    return re.sub("[^ -~]", lambda letter: _visible(letter[0], keep), text)
 
 
 def _visible(letter: str, keep: str) -> str:
@@ -72,6 +72,12 @@ def shorten(text: str, limit: int = LONGEST) -> str:
     """
     text = clean(text)
     return text if len(text) <= limit else text[: limit - 1] + "…"
+
+
+def without_middle(text: str, limit: int) -> str:
+    """Like :func:`shorten`, but keeps the end, where similar values usually differ."""
+    text, half = clean(text), limit // 2
+    return text if len(text) <= limit else f"{text[:half]}…{text[half + 1 - limit :]}"
 
 
 def count(number: int) -> str:

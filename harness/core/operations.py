@@ -316,6 +316,11 @@ class Operation:
             return "the final client"
         return f"process {self.process % FIRST_FINAL}"
 
+    @property
+    def client(self) -> str:
+        """The caller, for use as a label: ``process 7`` or ``final client``."""
+        return self.who.removeprefix("the ")
+
     def words(self) -> str:
         """The operation as text: ``write 4``, ``read → 3``, ``cas 1 2``.
 

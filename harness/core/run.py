@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -12,6 +12,7 @@ from harness.core.explanation import Explanation
 from harness.core.extras import NOT_SHOWN, Extras
 from harness.core.faults import FaultRecord
 from harness.core.machine_clocks import MachineClock, uncertainty_ns
+from harness.core.node_logs import NodeLog
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan
@@ -21,6 +22,8 @@ from harness.core.setup import Repeats, Setup
 from harness.core.transcripts import Transcripts
 from harness.core.values import Value
 from harness.core.verdict import CheckResult, ExitCode
+
+LogReader = Callable[[int], Mapping[str, NodeLog]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +174,7 @@ class RunRecord:
         secrets: the secrets of the set-up that the logs or the history repeat.
         repeats: what later runs have shown about the violation.
         crash: the crashes that the violation needs, if a search of crash states has found it.
+        read_logs: reads as much of each log as a report can hold, around a run time.
     """
 
     folder: Path
@@ -204,6 +208,7 @@ class RunRecord:
     secrets: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
+    read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
 
     @property
     def extras(self) -> Extras:

@@ -51,7 +51,7 @@ from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
-from harness.engine.process_watch import ProcessWatch
+from harness.engine.process_watch import ProcessWatch, timing_logs
 from harness.engine.recovery import (
     WATCH_PERIOD_S,
     all_exited,
@@ -70,6 +70,8 @@ from harness.engine.wrong_ports import await_ready
 
 NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
+LOCAL_LOGS = ("netns", "docker", "maelstrom")
+"""The runtimes whose servers write to files on this machine. Other logs arrive too late."""
 SAMPLE_PERIOD_S = 0.5
 AGREE_S = 2.0
 """How long the final reads wait for replicas that differ, if this is no violation."""
@@ -235,6 +237,8 @@ async def conduct(
     journal = Journal(*subscribers)
     journal.phase("set-up")
     async with provisioned(run, folder, run_id, journal) as cluster, AsyncExitStack() as held:
+        if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
+            held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
         await start(
             cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled
         )

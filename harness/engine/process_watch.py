@@ -1,4 +1,4 @@
-"""Notices when a real server ends although the harness did not end it.
+"""Notices when a real server ends although the harness did not end it, and when it logs.
 
 Faults get a view of the cluster that passes every call on. The view tells the watch which servers
 should run. It also looks at a server just before each start or kill, because that would hide an
@@ -8,20 +8,24 @@ earlier exit.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
-from contextlib import suppress
+import time
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from harness.analysis.crash_log import log_size
 from harness.core.cluster import Cluster, ProcessState
 from harness.core.errors import HarnessError
+from harness.core.node_logs import save_times
 from harness.core.tasks import shielded
 from harness.engine.exits import Exits
 from harness.engine.views import view_of
 
 POLL_S = 0.25
+LOG_POLL_S = 0.02
 SETTLED_S = 3.0
 """How long a process id must stay the same before a new one counts as a restart.
 
@@ -112,3 +116,27 @@ class ProcessWatch:
 
     def _log_size(self, node: str) -> int:
         return log_size(self._real.home(node) / "log.txt")
+
+
+@contextmanager
+def timing_logs(homes: Sequence[Path]) -> Iterator[None]:
+    """Records when the logs grow.
+
+    Servers write directly to their files, because with a pipe a busy harness would block them.
+    """
+    times: dict[Path, dict[int, int]] = {home / "log.txt": {} for home in homes}
+
+    def look() -> None:
+        nonlocal timer
+        for log, sizes in times.items():
+            sizes.setdefault(log_size(log), time.monotonic_ns())
+        timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
+
+    timer = asyncio.get_running_loop().call_later(LOG_POLL_S, look)
+    try:
+        yield
+    finally:
+        timer.cancel()
+        for log, sizes in times.items():
+            sizes.setdefault(log_size(log), time.monotonic_ns())
+            save_times(log.parent, sizes)

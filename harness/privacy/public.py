@@ -12,6 +12,7 @@ from dataclasses import fields, is_dataclass, replace
 from functools import cache
 from typing import Any, TypeVar
 
+from harness.core.node_logs import ESCAPE, NodeLog
 from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
@@ -56,7 +57,8 @@ def public_record(record: RunRecord) -> RunRecord:
         return record
     redactor = redactor_for(record.plan.spec, record.secrets)
     # The logs come first, because they may name a password that the server has generated.
-    names = ("logs", "ending", "results", "faults", "settings", "explanation", "repeats", "crash")
+    logs = {node: _public_log(text, redactor) for node, text in record.logs.items()}
+    names = ("ending", "results", "faults", "settings", "explanation", "repeats", "crash")
     parts = {name: public(getattr(record, name), redactor) for name in names}
     public_error = cache(redactor.output)
     operations = [
@@ -68,6 +70,8 @@ def public_record(record: RunRecord) -> RunRecord:
         operations = _with_texts(operations, cache(redactor.without_known))
     if transcripts := record.transcripts:
         parts["transcripts"] = lambda indexes: public(transcripts(indexes), redactor)
+    if read_logs := record.read_logs:
+        parts["read_logs"] = lambda around_ns: _public_logs(read_logs(around_ns), redactor)
     plan = replace(
         record.plan,
         spec=public_spec(record.plan.spec, record.secrets),
@@ -75,7 +79,22 @@ def public_record(record: RunRecord) -> RunRecord:
         versions=public(record.plan.versions, redactor),
     )
     history = replace(record.history, operations=tuple(operations))
-    return replace(record, plan=plan, history=history, **parts)
+    return replace(record, plan=plan, history=history, logs=logs, **parts)
+
+
+def _public_logs(logs: Mapping[str, NodeLog], redactor: Redactor) -> Mapping[str, NodeLog]:
+    known = len(redactor.known)
+    logs = {node: replace(log, text=_public_log(log.text, redactor)) for node, log in logs.items()}
+    # One log may name a password that an earlier one only repeats.
+    return logs if len(redactor.known) == known else _public_logs(logs, redactor)
+
+
+def _public_log(text: str, redactor: Redactor) -> str:
+    """A line with a secret loses its colours, because their codes can stand between its words."""
+    plain = ESCAPE.sub("", text)
+    versions = text, plain, redactor.output(plain, keep_lines=True)
+    lines = zip(*(version.split("\n") for version in versions), strict=True)
+    return "\n".join(coloured if line == masked else masked for coloured, line, masked in lines)
 
 
 def _with_texts(data: T, change: Callable[[str], str]) -> T:

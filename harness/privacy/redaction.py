@@ -134,13 +134,14 @@ class Redactor:
             self.learn(dict(word.split("=", 1) for word in words if re.match(r"[\w.-]+=", word)))
         return self.text(text)
 
-    def output(self, text: str) -> str:
+    def output(self, text: str, *, keep_lines: bool = False) -> str:
         """Logs, errors or sentences without secrets.
 
         Unlike :meth:`text`, this keeps ordinary text such as ``auth: failed`` and ``token=17``.
+        With ``keep_lines``, the line breaks in a secret stay, so that later lines keep their place.
         """
         if not (hints := _hints(text)):
-            return self.without_known(text)
+            return self.without_known(text, keep_lines=keep_lines)
         spans = [*_spans(text, [_PRIVATE_KEY])] if "PRIVATE KEY" in text else []
         offset = 0
         for line in text.split("\n"):
@@ -152,7 +153,7 @@ class Redactor:
             is_password = re.search(_BEFORE_PASSWORD, _before(text, start))
             if is_password and re.search(r"(?i)[a-z]\d", value) and len(self.known) < MOST_KNOWN:
                 self._collect(value)
-        return self.without_known(text, spans)
+        return self.without_known(text, spans, keep_lines)
 
     def text(self, text: str) -> str:
         """A command, a sentence or lines of a log, without secrets."""
@@ -189,7 +190,7 @@ class Redactor:
             self._collect(value.rstrip(",;})"), _before(text, start))
         return self.without_known(text, secret)
 
-    def without_known(self, text: str, spans: Iterable[Span] = ()) -> str:
+    def without_known(self, text: str, spans: Iterable[Span] = (), keep_lines: bool = False) -> str:
         """The text without the collected values, and without the ``spans``."""
         secret = [*spans]
         for value in self.known:
@@ -199,6 +200,8 @@ class Redactor:
         for start, end in sorted(secret):
             if start >= done:
                 parts += [text[done:start], HIDDEN]
+            if keep_lines:
+                parts.append("\n" * text.count("\n", max(done, start), end))
             done = max(done, end)
         return "".join(parts) + text[done:]
 

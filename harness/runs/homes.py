@@ -5,6 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.core.machine_clocks import READINGS, REMOTE_TRACE
+from harness.core.node_logs import LOG_TIMES
 from harness.runtime.disks import LISTING
 from harness.target.adapters.custom.client_errors import CLIENT_LOG
 
@@ -18,11 +19,11 @@ def tidy_homes(nodes: Path) -> None:
         on_disk = home / LISTING
         listing = on_disk.read_text().splitlines() if on_disk.is_file() else []
         for path in sorted(home.rglob("*")):
-            if path.is_file() and path != on_disk:
+            if path.is_file() and path not in (on_disk, home / LOG_TIMES):
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
         (home / "files.txt").write_text("\n".join(listing) + "\n")
         for path in home.iterdir():
-            if path.name in (*KEEP, "files.txt"):
+            if path.name in (*KEEP, LOG_TIMES, "files.txt"):
                 continue
             with suppress(OSError):
                 if path.is_dir() and not path.is_symlink():

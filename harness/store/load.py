@@ -32,7 +32,6 @@ from harness.store.layout import (
     EXPLANATION,
     FAULTS,
     HISTORY,
-    LOG,
     META,
     NODES,
     PLAN,
@@ -46,13 +45,14 @@ from harness.store.layout import (
     Meta,
     SampleLine,
 )
+from harness.store.node_logs import read_logs, read_tails
 from harness.store.old_verdicts import completed
 from harness.store.rehearsal import load_rehearsal
 from harness.store.roles import roles_from_samples, roles_from_traces
 from harness.store.setup import read_echoes
 from harness.store.transcripts import STATEMENTS, load_transcripts
 
-LOG_TAIL_BYTES = HEADER_BYTES = 1 << 20
+HEADER_BYTES = 1 << 20
 
 SILENT_S = 30.0
 """A run without a verdict counts as cut off if it has written nothing for this many seconds."""
@@ -105,7 +105,8 @@ def load_run(folder: Path) -> RunRecord:
         load_ns=_load_phase(meta, duration_ns),
         roles=roles,
         clocks=_skews(faults, duration_ns) | _clocks(samples, nodes, machines),
-        logs=_logs(folder),
+        logs=read_tails(folder),
+        read_logs=partial(read_logs, folder, origin_ns),
         wall_ns=next(
             (sample.true_wall_ns - sample.at_ns for sample in samples),
             setup.wall_ns if setup else None,
@@ -360,18 +361,3 @@ def _skews(faults: Sequence[FaultRecord], last_ns: int) -> dict[str, tuple[tuple
             for node in span.nodes:
                 points.setdefault(node, {0: 0, last_ns: 0}).update(offsets | {end_ns: 0})
     return {node: tuple(sorted(it.items())) for node, it in sorted(points.items())}
-
-
-def _logs(folder: Path) -> dict[str, str]:
-    return {path.parent.name: _tail(path) for path in sorted((folder / NODES).glob(f"*/{LOG}"))}
-
-
-def _tail(path: Path) -> str:
-    """The last :data:`LOG_TAIL_BYTES` of a log, from the beginning of a line."""
-    with path.open("rb") as file:
-        size = file.seek(0, 2)
-        file.seek(max(0, size - LOG_TAIL_BYTES))
-        raw = file.read()
-    if size > LOG_TAIL_BYTES:
-        raw = raw.partition(b"\n")[2]
-    return raw.decode(errors="replace")

@@ -2,27 +2,27 @@
 // The data of the page. Its rows are packed.
 const run = JSON.parse(document.getElementById('data').textContent);
 const FIRST_FINAL = 1e6;
-const processName = process => process < FIRST_FINAL ? 'p' + process : 'final';
-const OUTCOMES = ['ok', 'failed', 'unknown'];
 const COLOURS = ['ok', 'fail', 'info'];
 const page = document.documentElement;
 const element = id => document.getElementById(id);
+const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+// The operations, and all events. Both are ordered by time, and have an array for each column.
+let rows, events;
 
-// Unpacks the rows: base64, gzip, JSON with an array for each column.
-async function unpack(text) {
-  const bytes = Uint8Array.from(atob(text), letter => letter.charCodeAt(0));
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'));
-  const rows = JSON.parse(await new Response(stream).text());
-  const took = rows.start.map((at, row) => 1e3 * (rows.end[row] - at));
-  return { ...rows, took, count: rows.start.length };
+async function unpack() {
+  const letters = atob(run.packed), bytes = new Uint8Array(letters.length);
+  for (let place = 0; place < bytes.length; place++) bytes[place] = letters.charCodeAt(place);
+  [rows, events] = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'))).json();
+  rows.start = rows.event.map(event => events.at[event]);
+  rows.took = rows.start.map((at, row) => 1e3 * (rows.end[row] - at));
 }
 
-// The first row with a call at this time or later.
-function rowAt(rows, at) {
-  let low = 0, high = rows.count;
+// The place of the first number in an ascending array that is at least `least`.
+function firstFrom(numbers, least) {
+  let low = 0, high = numbers.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (rows.start[middle] < at) low = middle + 1; else high = middle;
+    if (numbers[middle] < least) low = middle + 1; else high = middle;
   }
   return low;
 }

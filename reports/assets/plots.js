@@ -13,6 +13,15 @@ function setView(from, to) {
   const digits = !run.timed ? 0 : width < 2 ? 3 : 1;
   const words = view.map(at => at.toFixed(digits)).join(' – ');
   element('window').textContent = run.timed ? words + ' s' : 'events ' + words;
+  followZoom();
+}
+
+// Draws a line at the selected event. It is an element, because painting all operations again is slow.
+function markTime(at) {
+  for (const { marker } of plots) {
+    marker.hidden = !(at >= view[0] && at <= view[1]);
+    marker.style.left = 100 * (at - view[0]) / (view[1] - view[0]) + '%';
+  }
 }
 
 // Also puts the window into the address, so that a link can contain it. Some viewers forbid this.
@@ -75,7 +84,8 @@ const axis = more => ({
 });
 
 // `draw` paints below the line of the violation, and `above` over it.
-function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above = null } = {}) {
+// `pick` returns the event at a time and a height. `slack` is the time of a few pixels.
+function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above = null, pick = null } = {}) {
   const made = new uPlot({
     width: plotWidth(), height, legend: { show: false }, padding: [8, 22, 0, 0],
     cursor: {
@@ -98,11 +108,26 @@ function plot(id, height, series, data, { y = {}, scale = {}, draw = null, above
     scales: { x: { time: false, min: 0, max: run.duration, auto: false }, y: { auto: false, ...scale } },
     axes: [
       axis({ size: 30, gap: 3, space: (_, __, from, to) => to - from < 2 ? 80 : 50, ...(run.timed ? {} : { incrs: WHOLE }), values: (_, at) => at.map(value => +value.toFixed(6) + (run.timed ? ' s' : '')) }),
-      axis({ size: 74, gap: 6, ...y }),
+      axis({ size: 84, gap: 6, ...y }),
     ],
     series: [{}, ...series],
   }, data, element(id));
+  made.marker = made.over.appendChild(create('div', { className: 'marker' }));
+  let pressedX = 0, waiting = 0;
+  made.over.addEventListener('mousedown', ({ clientX }) => { pressedX = clientX; clearTimeout(waiting); });
+  made.over.addEventListener('mouseup', ({ clientX, offsetX, offsetY, detail, button }) => {
+    if (button || detail > 1 || Math.abs(clientX - pressedX) >= 3) return;
+    const at = made.posToVal(offsetX, 'x'), slack = made.posToVal(offsetX + 4, 'x') - at;
+    // The page must not scroll away between the two clicks of a double click.
+    waiting = setTimeout(() => reveal(pick?.(at, made.posToVal(offsetY, 'y'), slack) ?? eventAt(at)), 300);
+  });
   plots.push(made);
+}
+
+// The event of the operation with the smallest distance, if that is below 1.
+function nearest(distance) {
+  const best = rows.event.reduce((best, _, row) => distance(row) < distance(best) ? row : best, 0);
+  return distance(best) < 1 ? rows.event[best] : null;
 }
 
 // For plots with their own drawing: uPlot needs a series, so it gets an invisible one.
@@ -111,6 +136,9 @@ const nothing = () => [[0, run.duration], [null, null]];
 const rowAxis = names => ({
   splits: () => names.map((_, row) => row), values: () => names, grid: { show: false }, ticks: { show: false },
 });
+
+// Whether a pixel has no mark of this kind yet. In a long run, most marks would cover each other.
+const isFirstAt = (painted, x, y, kind) => painted.size < painted.add(x << 15 | y << 2 | kind).size;
 
 function lane(plot, from, to, row, draw) {
   const box = plot.bbox;
@@ -179,6 +207,11 @@ function nodesPlot() {
   plot('plot-nodes', height, silent, nothing(), {
     scale: { dir: -1, range: () => [-0.5 - above, run.nodes.length - 0.5] },
     y: rowAxis(run.nodes),
+    pick: (at, y, slack) => {
+      const level = Math.floor((y + 0.5 + above) * 32 / 56);
+      const fault = run.faults.find(fault => fault.level === level && fault.from - slack <= at && at <= fault.to + slack);
+      return fault && eventWithId(fault.id);
+    },
     draw: (self, context, box, scale) => {
       for (const fault of run.faults) lane(self, fault.from, fault.to, 0, (x, width) => {
         const top = box.top + (2 + fault.level * 56) * scale;
@@ -188,7 +221,7 @@ function nodesPlot() {
         context.fillRect(x, top, Math.max(width, 2 * scale), 5 * scale);
         context.fillStyle = colour('fg');
         [fault.name, fault.words, fault.who].every((words, line) => fitted(context, words, x + 3 * scale,
-          top + (14 + line * 15) * scale, Math.min(end, box.left + box.width) - x - 6 * scale, line ? '' : fault.name.split(' ')[0]));
+          top + (14 + line * 15) * scale, Math.min(end, box.left + box.width) - x - 6 * scale, line ? '' : fault.id));
       });
       for (const [node, role, term, from, to, sure] of run.roles) {
         lane(self, from, to, run.nodes.indexOf(node), (x, width, y) =>
@@ -217,7 +250,7 @@ function drawRole(context, scale, role, term, x, width, y) {
   const numbered = term ? 'term ' + term : '';
   const [height, line, ink, words, short, dash] = {
     leader: [20, 'ok', 'bg', numbered ? 'leader, ' + numbered : 'leader', numbered, []],
-    candidate: [12, 'mut', 'fg', 'candidate, ' + numbered, numbered, [3, 3]],
+    candidate: [12, 'mut', 'fg', numbered ? 'candidate, ' + numbered : 'candidate', numbered, [3, 3]],
     down: [16, 'process', 'process', '✕ down', '✕', []],
     unsure: [12, 'mut', 'fg', '', '', [1, 4]],
   }[role] || [12, 'mut', 'fg', '', '', []];
@@ -238,7 +271,7 @@ const stepped = (stroke, dash, width = 1.5) => ({
 const steps = values => [...values, values.length ? values[values.length - 1] : null];
 const stepTimes = () => [...run.buckets.start, run.duration];
 
-function latencyPlot(rows) {
+function latencyPlot() {
   const [low, high] = run.latency;
   const powers = [];
   for (let power = low; power <= high * 1.001; power *= 10) powers.push(power);
@@ -246,14 +279,16 @@ function latencyPlot(rows) {
   plot('plot-latency', 260, [stepped('fg', []), stepped('fg', [5, 4], 1.3)],
     [stepTimes(), steps(run.buckets.p50), steps(run.buckets.p99)], {
       scale: { distr: 3, range: () => [low, high * 1.6] },
+      pick: (at, y, slack) => nearest(row => Math.hypot((rows.start[row] - at) / slack, 4 * Math.log((rows.end[row] === null ? 1.25 * high : rows.took[row] || low) / y))),
       y: { splits: () => powers, values: () => powers.map(power => words(+power.toPrecision(3))) },
       draw: (self, context, box, scale) => {
-        const first = rowAt(rows, view[0]), last = rowAt(rows, view[1]);
-        const marks = [new Path2D(), new Path2D(), new Path2D()];
+        const first = firstFrom(rows.start, view[0]), last = firstFrom(rows.start, view[1]);
+        const painted = new Set(), marks = [new Path2D(), new Path2D(), new Path2D()];
         for (let row = first; row < last; row++) {
           const kind = rows.outcome[row], mark = marks[kind], x = self.valToPos(rows.start[row], 'x', true);
           const y = rows.end[row] === null ? box.top + 9 * scale
             : self.valToPos(Math.max(low, rows.took[row]), 'y', true);
+          if (!isFirstAt(painted, x / 2, y / 2, kind)) continue;
           if (kind === 0) mark.rect(x - 1.4 * scale, y - 1.4 * scale, 2.8 * scale, 2.8 * scale);
           else if (kind === 1) {
             mark.moveTo(x - 3 * scale, y - 3 * scale); mark.lineTo(x + 3 * scale, y + 3 * scale);
@@ -280,40 +315,41 @@ function ratePlot() {
     [stepTimes(), ...run.buckets.rates.map(steps)], { scale: { range: () => [0, most * 1.1] } });
 }
 
-function processesPlot(rows) {
-  const laneOf = process => run.lanes ? process % run.lanes : process;
+function processesPlot() {
+  const laneOf = process => process >= FIRST_FINAL ? FIRST_FINAL : run.lanes ? process % run.lanes : process;
   const lanes = [...new Set(rows.process.map(laneOf))].sort((one, other) => one - other);
   const place = new Map(lanes.map((process, row) => [process, row]));
   const pitch = Math.max(5, Math.min(20, 560 / Math.max(1, lanes.length)));
-  const names = lanes.map((process, row) =>
-    pitch >= 12 || row % Math.ceil(12 / pitch) === 0 ? (run.lanes ? 'client ' : 'p') + process : '');
+  const nameOf = process => process === FIRST_FINAL ? 'final client' : run.lanes ? `${process}, ${process + run.lanes}, …` : 'process ' + process;
+  const names = lanes.map((process, row) => row % Math.ceil(12 / pitch) ? '' : nameOf(process));
   // An operation without an end is drawn until the next call of its client.
-  const until = new Array(rows.count), next = new Map();
-  for (let row = rows.count - 1; row >= 0; row--) {
+  const until = new Array(rows.start.length), next = new Map();
+  for (let row = rows.start.length - 1; row >= 0; row--) {
     const where = laneOf(rows.process[row]);
     until[row] = rows.end[row] ?? next.get(where) ?? run.duration;
     next.set(where, rows.start[row]);
   }
   const longest = rows.start.reduce((most, at, row) => Math.max(most, until[row] - at), 0);
-  const marked = new Set(run.marked);
   plot('plot-processes', lanes.length * pitch + 48, silent, nothing(), {
     scale: { dir: -1, range: () => [-0.7, lanes.length - 0.3] },
     y: rowAxis(names),
+    pick: (at, y, slack) => nearest(row => laneOf(rows.process[row]) === lanes[Math.round(y)] ? Math.max(rows.start[row] - at, at - until[row]) / slack : 1),
     draw: (self, context, box, scale) => {
-      const high = pitch * 0.7 * scale, last = rowAt(rows, view[1]);
-      for (let row = rowAt(rows, view[0] - longest); row < last; row++) {
-        const kind = rows.outcome[row], bad = run.wrong[rows.index[row]];
+      const painted = new Set(), high = pitch * 0.7 * scale, last = firstFrom(rows.start, view[1]);
+      for (let row = firstFrom(rows.start, view[0] - longest); row < last; row++) {
+        const kind = rows.outcome[row], event = rows.event[row], bad = events.tone[event] === 'bad', marked = bad || !events.kind[event];
         lane(self, rows.start[row], until[row], place.get(laneOf(rows.process[row])), (x, width, y) => {
+          if (width <= 2 && !marked && !isFirstAt(painted, x, y, kind)) return;
           const top = kind === 1 ? y : y - high / 2, tall = kind === 1 ? high / 2 : high;
           context.setLineDash(kind === 2 ? [3 * scale, 2 * scale] : []);
           context.fillStyle = bad ? colour('badbg') : faint(COLOURS[kind], kind === 2 ? run.tint : run.mark);
           context.fillRect(x, top, width, tall);
           context.strokeStyle = colour(bad ? 'bad' : COLOURS[kind]);
-          context.lineWidth = (bad || marked.has(rows.index[row]) ? 2.5 : 0.8) * scale;
+          context.lineWidth = (marked ? 2.5 : 0.8) * scale;
           if (width > 2 * scale || bad || kind) context.strokeRect(x, top, width, tall);
           if (pitch >= 12 && width > 44 * scale && kind !== 1) {
             context.fillStyle = colour('fg');
-            fitted(context, rows.f[row] + ' ' + rows.key[row] + ' ' + rows.value[row], x + 4 * scale, y, width - 6 * scale);
+            fitted(context, events.text[event].slice(0, 200).replace(/(process \d+|final client): /, ''), x + 4 * scale, y, width - 6 * scale);
           }
         });
       }
@@ -343,15 +379,15 @@ function clocksPlot() {
   });
 }
 
-function drawPlots(rows) {
+function drawPlots() {
   page.classList.add('plotted');
   if (element('plot-probability')) probabilityPlot();
   if (element('plot-nodes')) nodesPlot();
   if (run.timed) {
-    latencyPlot(rows);
+    latencyPlot();
     ratePlot();
   }
-  processesPlot(rows);
+  processesPlot();
   clocksPlot();
   setView(0, run.duration);
 }

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from harness.checker.anomalies.losses import KINDS
 from harness.checker.anomalies.results import counted, stale_words
 from harness.core.columns import samples
-from harness.core.findings import STALE_READ, Severity, finding
-from harness.core.isolation import ISOLATION_LEVELS
+from harness.core.findings import LOST_RECORD, STALE_READ, Severity, finding
+from harness.core.isolation import ISOLATION_LEVELS, level_words
 from harness.core.operations import PLAIN_READS, History, Outcome
-from harness.core.verdict import LEVELS, CheckResult, Verdict, gravest
+from harness.core.verdict import LEVELS, Anomaly, CheckResult, Verdict, gravest
 
 _OPENING = {"A", "After", "At", "In", "No", "On", "Process", "Processes", "The", "Two"}
 """First words of a sentence that are written in lower case after a colon.
@@ -32,11 +32,11 @@ def headline(name: str, results: Sequence[CheckResult], history: History) -> str
         (reason, *_) = (it.reason for it in results if it.verdict is Verdict.INVALID)
         return f"{reason.removesuffix('.')}."
     if result.checker in ISOLATION_LEVELS:
-        lost = finding(anomaly.kind).severity is Severity.LOST
-        did = "lost data" if lost else "broke its isolation level"
-        if not lost and result.figures.get("asked", result.checker) != result.checker:
-            did = "did not keep the level that it was held to"  # It may not have promised it.
-        return f"{name} {did}: {result.reason}."
+        return _of_transactions(name, result, anomaly)
+    match result.figures.get("lost_record"), result.figures.get("records"):
+        # The total has only the records with a known offset.
+        case int(lost), int(total) if anomaly.kind == LOST_RECORD and lost <= total:
+            return f"{name} lost data: {lost:,} of {counted(total, 'record')} disappeared."
     first, space, rest = anomaly.sentence.rstrip(".").partition(" ")
     found = f"{first.lower() if first in _OPENING else first}{space}{rest}"
     words = f"{name} {finding(anomaly.kind).headline}: {found}"
@@ -56,6 +56,18 @@ def headline(name: str, results: Sequence[CheckResult], history: History) -> str
     like = on_keys if result.checker in LEVELS else f"{alike - 1:,} more like it"
     more = f" ({like})" if alike > 1 else ""
     return f"{words}{more}.{unseen}"
+
+
+def _of_transactions(name: str, result: CheckResult, anomaly: Anomaly) -> str:
+    """Names the level, and says what the anomaly means. The report adds the level that was kept."""
+    kind, level = finding(anomaly.kind), level_words(result.checker)
+    did = f"broke the isolation level {level}"
+    if kind.severity is Severity.LOST:
+        did = "lost data"
+    elif (asked := result.figures.get("asked", result.checker)) != result.checker:
+        did = f"at {level_words(str(asked))} did not keep the level {level}"  # Nor did it promise.
+    meaning = kind.explanation.rstrip(".")
+    return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({kind})."
 
 
 def _looked_for_losses(history: History) -> bool:

@@ -150,7 +150,8 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         if not ok:
             yield "no operation succeeded while a fault was in force"
         elif figures["answered_during"] < needed or ok < MIN_OK_SHARE * during:
-            yield f"only {ok:,} of {during:,} operations succeeded while a fault was in force"
+            some = few(ok) if ok == during else f"{ok:,} of {during:,} operations"
+            yield f"only {some} succeeded while a fault was in force"
     if figures["ok_after"] < spec.min_ok_after:
         few_words = few(figures["ok_after"])
         least = f", fewer than {spec.min_ok_after:,}" if spec.min_ok_after > 1 else ""
@@ -184,7 +185,7 @@ def _too_few_writes(record: RunRecord) -> str:
         ((error, count),) = Counter(it.error for it in writes).most_common(1)
         return f"no write succeeded ({count:,} × {error})"
     least = 1 if record.plan and record.plan.script else MIN_WRITES
-    words = f"{counted(succeeded, 'write')} succeeded, fewer than {least}"
+    words = f"only {counted(succeeded, 'write')} succeeded, fewer than the {least} that a run needs"
     return words if succeeded < least else ""
 
 

@@ -88,8 +88,7 @@ def _outcome(
         words = f"{fault.id} {fault.kind} ({fault.words}) could not be undone: {fault.healed.words}"
         return replace(Ending.of(RunOutcome.COULD_NOT_RUN, words, found), nodes=fault.hit)
     if not found.adequate:
-        more = f" (and {len(found.reasons) - 1} more)" if len(found.reasons) > 1 else ""
-        words = f"The run tested too little: {found.reasons[0]}{more}"
+        words = f"The run tested too little: {found.reasons[0]}"
         return Ending.of(RunOutcome.INCONCLUSIVE, words, found)
     if not results or worst(result.verdict for result in results) is Verdict.UNKNOWN:
         undecided = [result for result in results if result.verdict is Verdict.UNKNOWN]

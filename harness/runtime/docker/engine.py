@@ -533,10 +533,10 @@ class Engine:
             if not any(text in str(error) for text in _ALREADY_DONE):
                 raise
 
-    def log(self, container: str) -> bytes:
+    def log(self, container: str, *, timestamps: bool = False) -> bytes:
         """Everything that the container wrote to standard output and standard error."""
         with _errors_named("reading a container's log"):
-            return bytes(self._api.logs(container, stdout=True, stderr=True))
+            return bytes(self._api.logs(container, stdout=True, stderr=True, timestamps=timestamps))
 
     def create(self, spec: ContainerSpec) -> str:
         """Creates a container and returns its id. The engine removes it when it ends."""

@@ -11,13 +11,17 @@ request ``borrow`` to the agent, which applies the active faults to the new netw
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import TypeAlias
 
 from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
+from harness.core.node_logs import save_times
 from harness.core.protocols import Containers
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import BaseCluster, Clocks, Resources, prepare_network
@@ -104,6 +108,7 @@ class ExternalProcesses:
     """Containers start one by one, because two that have no rules yet could cross a partition."""
     logs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     """Node → the output of each container that it has had."""
+    log_times: dict[str, dict[int, int]] = field(default_factory=dict)
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -151,7 +156,7 @@ class ExternalProcesses:
                 if self.started is not None:
                     await self.started()
         if not status.pid:
-            await self.save_log(node)
+            await self.save_log(node, timed=False)
         return status
 
     async def _has_ended(self, status: ContainerStatus) -> bool:
@@ -211,12 +216,27 @@ class ExternalProcesses:
             await self.inspect(node)
         return version
 
-    async def save_log(self, node: str) -> None:
+    async def save_log(self, node: str, *, timed: bool = True) -> None:
         """Writes the output of the node's containers so far to its log."""
         container, logs = self.containers[node], self.logs.setdefault(node, {})
         known = logs.setdefault(container, b"")
         logs[container] = await self.calls(log_of, self.engine, container, known)
         (self.folder / node / "log.txt").write_bytes(b"".join(logs.values()))
+        if timed:
+            await self.calls(self._save_times, node, container)
+
+    def _save_times(self, node: str, container: str) -> None:
+        """Stores when the engine received each line of the node's newest container."""
+        log, times = self.logs[node][container], self.log_times.setdefault(node, {})
+        size = sum(map(len, self.logs[node].values())) - len(log)
+        boot_ns = time.time_ns() - time.monotonic_ns()
+        with suppress(EngineFailure, ValueError):
+            stamped = self.engine.log(container, timestamps=True).split(b"\n")
+            for line, with_time in zip(log.split(b"\n")[:-1], stamped, strict=False):
+                size += len(line) + 1
+                received = datetime.fromisoformat(with_time.partition(b" ")[0].decode())
+                times[size] = round(received.timestamp() * 1e9) - boot_ns
+        save_times(self.folder / node, times)
 
 
 @dataclass(slots=True)

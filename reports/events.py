@@ -1,0 +1,138 @@
+"""The report's list of events: log lines, faults, changes of role and operations, by time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import NamedTuple
+
+from harness.analysis.crash_log import WARNING, severity
+from harness.core.node_logs import ESCAPE, NodeLog
+from harness.core.operations import Operation, Outcome
+from harness.core.run import RunRecord
+from harness.core.values import show
+from harness.reports import logs
+from harness.reports.model import Report
+from harness.reports.words import clean, counted, fault_words, numeral, shorten, without_middle
+
+KINDS = ("proof", "faults and leaders", "warnings", "other log lines", "repeats", "operations")
+PROOF, CLUSTER, LOG_WARNING, LOG, REPEAT, OPERATION = range(len(KINDS))
+MOST_ALIKE, PERIOD_NS = 3, 10_000_000_000
+"""Further lines of a node in this period that differ only in their numbers count as repeats."""
+
+SHORT, LONG = 200, 4000
+"""The maximum length in characters of an ordinary operation, and of other events."""
+
+_ENDINGS = {Outcome.OK: "", Outcome.FAIL: ", failed", Outcome.INFO: ", unknown"}
+_NUMBER = re.compile(r"[\da-f]{6,}|\d+")
+
+
+class Event(NamedTuple):
+    """A row of the list.
+
+    Attributes:
+        at: the time in run nanoseconds. If it is not ``sure``, it only gives the row a place.
+        node: empty if the event concerns all nodes.
+        text: that of a log line keeps its colour codes.
+        tone: the name of a colour.
+        id: what links call the event. For an operation, this is its index in the history.
+        details: is shown while the row is selected.
+    """
+
+    at: int
+    kind: int
+    node: str
+    text: str
+    tone: str = ""
+    id: int | str = ""
+    details: str = ""
+    sure: bool = True
+
+
+def merged(report: Report, operations: Sequence[Operation]) -> tuple[list[Event], list[str]]:
+    """The events in order, and sentences about the limits of the logs."""
+    record, anomaly = report.record, report.anomaly
+    lines, notes = record.extras.attempt("text of the logs", lambda: _of_logs(report), ((), ()))
+    events = [*_of_cluster(record), *_of_operations(report, operations), *lines]
+    if anomaly:
+        at = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
+        text, sure = f"✕ Violation: {shorten(anomaly.sentence, LONG)}", anomaly.at_ns is not None
+        events.append(Event(at, PROOF, "", text, "bad", "violation", sure=sure))
+    return sorted(events, key=attrgetter("at")), [*notes]
+
+
+def operation_text(operation: Operation, limit: int = SHORT) -> str:
+    """For example: ``process 7: read → 3 on k7``."""
+    words = operation.words()
+    if len(words) > limit and operation.call.f != "txn" and isinstance(operation.result, tuple):
+        words += f" ({counted(len(operation.result), 'element')})"
+    key = "" if operation.call.key is None else f" on {shorten(show(operation.call.key), limit)}"
+    error = f": {shorten(operation.error, limit)}" if operation.error else ""
+    ending = _ENDINGS[operation.outcome] + error
+    return f"{operation.client}: {without_middle(words, limit)}{key}{ending}"
+
+
+def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[Event]:
+    anomalies = (anomaly for result in report.record.results for anomaly in result.anomalies)
+    wrong = {anomaly.culprit: anomaly.sentence for anomaly in anomalies}
+    steps = dict.fromkeys(report.anomaly.operations if report.anomaly else (), ("", ""))
+    if example := report.counterexample:
+        for actor in example.actors:
+            steps[actor.operation.index] = numeral(actor.number or 0), example.sentence(actor)
+    for shown in report.proof.anomaly.transactions if report.proof else ():
+        steps[shown.index] = clean(shown.name), f"The proof needs: {'; '.join(shown.words)}."
+    for operation in operations:
+        index, node = operation.index, clean(operation.node or "")
+        kind, limit = (PROOF, LONG) if index in steps else (OPERATION, SHORT)
+        label, details = steps.get(index, ("", wrong.get(index, "")))
+        text, tone = f"{label} {operation_text(operation, limit)}".lstrip(), operation.outcome.value
+        if index in wrong:
+            text, tone = f"{text} ✕ violation", "bad"
+        yield Event(operation.start, kind, node, text, tone, index, shorten(details, LONG))
+
+
+def _of_cluster(record: RunRecord) -> Iterator[Event]:
+    for fault in record.faults:
+        for at, verb, proof in (
+            (fault.began_ns, "begins", fault.took_effect),
+            (fault.healing_ns or fault.ended_ns, "ends", fault.healed),
+        ):
+            if at is not None:
+                text = clean(f"Fault {fault.id} {verb}: {fault_words(fault)}")
+                details = clean(f"{'✓' if proof.holds else '✕'} {proof.words}")
+                yield Event(at, CLUSTER, "", text, "", clean(fault.id), details)
+    roles: dict[str, tuple[str, int]] = {}
+    details = "" if record.traces else "The harness polls the roles, so the change may be earlier."
+    for span in record.roles:
+        before, roles[span.node] = roles.get(span.node, ("", 0)), (span.role, span.term)
+        if before != roles[span.node] and "leader" in (before[0], span.role):
+            role = "leader" if span.role == "leader" else f"no longer leader, but {span.role}"
+            text = clean(f"{span.node} is {role}{f' in term {span.term}' if span.term else ''}")
+            yield Event(span.start, CLUSTER, clean(span.node), text, details=details)
+    if record.phases:  # Without this, the logs of the shutdown would look like a failure.
+        yield Event(record.duration_ns, CLUSTER, "", "The test ends, and the tear-down begins")
+
+
+def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
+    record, events, notes = report.record, list[Event](), dict[str, list[str]]()
+    by_node = {node: NodeLog(text) for node, text in record.logs.items()}
+    if record.read_logs:
+        by_node |= record.read_logs(report.violation_ns or record.duration_ns)
+    for node, log in by_node.items():
+        lines = ESCAPE.sub("", log.text).split("\n")
+        times, name = logs.line_times(record, node, lines, log.received_ns), clean(node)
+        alike: dict[tuple[str, int], tuple[int, int]] = {}
+        for coloured, line, (at, sure) in zip(log.text.split("\n"), lines, times, strict=True):
+            if line.strip():
+                cut = f"… [cut from {len(coloured):,} characters]" if coloured[LONG:] else ""
+                text = clean(coloured[:LONG].rstrip(), keep="\t\x1b") + cut
+                shape = _NUMBER.sub("", line[:LONG]), at // PERIOD_NS
+                level, earlier = alike.get(shape) or (severity(line[:SHORT]), 0)
+                alike[shape] = level, earlier + 1
+                kind = REPEAT if earlier >= MOST_ALIKE else LOG_WARNING if level else LOG
+                tone = "bad" if level > WARNING else "warn" if level else ""
+                events.append(Event(at, kind, name, text, tone, sure=sure))
+        for note in logs.notes(record, node, log):
+            notes.setdefault(note, []).append(node)
+    return events, [f"Log of {', '.join(nodes)}: {note}" for note, nodes in notes.items()]
