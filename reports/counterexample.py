@@ -59,10 +59,8 @@ class ShownOperation:
         """A short description of the operation: ``write 3``, ``read → 85 elements, 4 missing``."""
         item = self.operation
         # More elements do not fit, and a million take long to show.
-        first = (
-            replace(item, result=item.result[:LABEL]) if isinstance(item.result, tuple) else item
-        )
-        words, reads = first.words(), item.call.value is None
+        result = item.result[:LABEL] if isinstance(item.result, tuple) else item.result
+        words, reads = replace(item, result=result).words(), item.call.value is None
         if item.outcome is Outcome.OK and isinstance(item.result, tuple):
             # The result of a snapshot or a batch says more than its request.
             if not reads and (item.call.f in ANSWERED or not item.call.function.result):
@@ -74,7 +72,8 @@ class ShownOperation:
             words = f"{item.call.f} …"  # Cut-off arguments say less than the step's sentence.
         missing = f", {self.lacks} missing" if self.lacks else ""
         failed = " failed" if item.outcome is Outcome.FAIL else ""
-        return without_middle(words, LABEL) + missing + failed
+        cut = without_middle if result == item.result else shorten
+        return cut(words, LABEL) + missing + failed
 
     @property
     def label(self) -> str:

@@ -56,7 +56,6 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
             if any(abs(offset) > STEADY for _, offset in samples)
         },
         "buckets": {
-            "width": figures.width_ns / SECOND,
             "start": [bucket.start / SECOND for bucket in figures.buckets],
             "rates": [[round(it.rates[kind], 2) for it in figures.buckets] for kind in range(3)],
             "p50": [_milliseconds(bucket.p50) for bucket in figures.buckets],
@@ -66,7 +65,9 @@ def data(report: Report, figures: Figures, events: Sequence[Event]) -> str:
         "lanes": _client_lanes(report, figures),
         "packed": pack(figures.rows, events, unit),
     }
-    return escape(content)
+    # These characters could end the script element or start a tag.
+    text = json.dumps(content, ensure_ascii=True, separators=(",", ":"))
+    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
 def decades(figures: Figures) -> tuple[float, float]:
@@ -94,16 +95,10 @@ def _client_lanes(report: Report, figures: Figures) -> int | None:
     return plan.spec.concurrency
 
 
-def escape(content: object) -> str:
-    """JSON without characters that could end the script element or start a tag."""
-    text = json.dumps(content, ensure_ascii=True, separators=(",", ":"))
-    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) -> list[str]:
+    """The columns of both tables as JSON, and the texts of the events, each as gzip in base64.
 
-
-def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) -> str:
-    """Packs both tables into a short text: columns as JSON, compressed with gzip, in base64.
-
-    The page unpacks them with ``DecompressionStream``.
+    The texts are separate, because the page opens sooner if it decodes only those that it shows.
     """
     places = {event.id: place for place, event in enumerate(events)}
     rows = {
@@ -114,8 +109,10 @@ def pack(operations: Sequence[Operation], events: Sequence[Event], unit: int) ->
     }
     columns = {name: [getattr(event, name) for event in events] for name in Event._fields}
     columns["at"] = [round(event.at / unit, 6) for event in events]
-    content = json.dumps([rows, columns], separators=(",", ":"))
-    return base64.b64encode(gzip.compress(content.encode("ascii"), 6, mtime=0)).decode("ascii")
+    texts = [text.encode() for text in columns.pop("text")]
+    columns["size"] = [*map(len, texts)]
+    parts = json.dumps([rows, columns], separators=(",", ":")).encode(), b"\n".join(texts)
+    return [base64.b64encode(gzip.compress(part, 6, mtime=0)).decode() for part in parts]
 
 
 def _curve(curve: Curve) -> dict[str, object]:

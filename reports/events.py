@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import NamedTuple
@@ -25,7 +24,8 @@ SHORT, LONG = 200, 4000
 """The maximum length in characters of an ordinary operation, and of other events."""
 
 _ENDINGS = {Outcome.OK: "", Outcome.FAIL: ", failed", Outcome.INFO: ", unknown"}
-_NUMBER = re.compile(r"[\da-f]{6,}|\d+")
+_HEX_DIGITS = b"0123456789abcdef"
+"""Words still differ without these letters, and removing bytes is much faster than a pattern."""
 
 
 class Event(NamedTuple):
@@ -50,11 +50,11 @@ class Event(NamedTuple):
     sure: bool = True
 
 
-def merged(report: Report, operations: Sequence[Operation]) -> tuple[list[Event], list[str]]:
+def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Event], list[str]]:
     """The events in order, and sentences about the limits of the logs."""
     record, anomaly = report.record, report.anomaly
     lines, notes = record.extras.attempt("text of the logs", lambda: _of_logs(report), ((), ()))
-    events = [*_of_cluster(record), *_of_operations(report, operations), *lines]
+    events = [*_of_cluster(record), *_of_operations(report, calls), *lines]
     if anomaly:
         at = record.duration_ns if anomaly.at_ns is None else anomaly.at_ns
         text, sure = f"✕ Violation: {shorten(anomaly.sentence, LONG)}", anomaly.at_ns is not None
@@ -94,10 +94,8 @@ def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[
 
 def _of_cluster(record: RunRecord) -> Iterator[Event]:
     for fault in record.faults:
-        for at, verb, proof in (
-            (fault.began_ns, "begins", fault.took_effect),
-            (fault.healing_ns or fault.ended_ns, "ends", fault.healed),
-        ):
+        end = fault.healing_ns or fault.ended_ns, "ends", fault.healed
+        for at, verb, proof in ((fault.began_ns, "begins", fault.took_effect), end):
             if at is not None:
                 text = clean(f"Fault {fault.id} {verb}: {fault_words(fault)}")
                 details = clean(f"{'✓' if proof.holds else '✕'} {proof.words}")
@@ -116,18 +114,16 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
 
 def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
     record, events, notes = report.record, list[Event](), dict[str, list[str]]()
-    by_node = {node: NodeLog(text) for node, text in record.logs.items()}
-    if record.read_logs:
-        by_node |= record.read_logs(report.violation_ns or record.duration_ns)
-    for node, log in by_node.items():
+    read = record.read_logs(report.violation_ns or record.duration_ns) if record.read_logs else {}
+    for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():
         lines = ESCAPE.sub("", log.text).split("\n")
         times, name = logs.line_times(record, node, lines, log.received_ns), clean(node)
-        alike: dict[tuple[str, int], tuple[int, int]] = {}
+        alike: dict[tuple[bytes, int], tuple[int, int]] = {}
         for coloured, line, (at, sure) in zip(log.text.split("\n"), lines, times, strict=True):
             if line.strip():
                 cut = f"… [cut from {len(coloured):,} characters]" if coloured[LONG:] else ""
                 text = clean(coloured[:LONG].rstrip(), keep="\t\x1b") + cut
-                shape = _NUMBER.sub("", line[:LONG]), at // PERIOD_NS
+                shape = text.encode().translate(None, _HEX_DIGITS), at // PERIOD_NS
                 level, earlier = alike.get(shape) or (severity(line[:SHORT]), 0)
                 alike[shape] = level, earlier + 1
                 kind = REPEAT if earlier >= MOST_ALIKE else LOG_WARNING if level else LOG

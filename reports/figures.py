@@ -1,7 +1,7 @@
-"""The numbers behind the plots and the table of a run.
+"""The numbers behind the plots and the list of a run.
 
 The lines and counts on the page always include all operations. If there are at most
-:data:`RAW_LIMIT` operations, each of them also has a dot in the plot and a row in the table.
+:data:`RAW_LIMIT` operations, each of them also has a dot in the plot and a row in the list.
 Otherwise, only some have a dot and a row: those near violations, those near the start or end of a
 fault, and the slowest. The page explains this.
 """
@@ -46,10 +46,10 @@ class Bucket:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """The numbers for the plots and the table.
+    """The numbers for the plots and the list.
 
     ``buckets`` are the periods for which the plots show numbers, and ``width_ns`` is their length.
-    ``rows`` are the operations in the table, in order of their calls.
+    ``rows`` are the operations in the list, in order of their calls.
     Only ``p99_with_missed`` corrects for coordinated omission (:mod:`harness.reports.responses`).
     """
 
@@ -70,9 +70,9 @@ class Figures:
 
 
 def figures(record: RunRecord, at_ns: int | None, marked: frozenset[int]) -> Figures:
-    """Computes the numbers for the plots and the table of a run.
+    """Computes the numbers for the plots and the list of a run.
 
-    ``at_ns`` is the time of the violation. The table always has operations near this time, and
+    ``at_ns`` is the time of the violation. The list always has operations near this time, and
     those with an index in ``marked``.
     """
     operations = record.history.operations

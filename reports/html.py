@@ -20,19 +20,9 @@ from harness.core.isolation import describe_level
 from harness.core.node_logs import ESCAPE
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, CheckResult
-from harness.reports import (
-    crashes,
-    cycle,
-    embedded,
-    events,
-    final,
-    issue,
-    lanes,
-    overview,
-    timeline,
-    words,
-)
+from harness.reports import crashes, cycle, embedded, final, issue, lanes, overview, timeline, words
 from harness.reports.counterexample import decisive, segment_words
+from harness.reports.events import KINDS, OPERATION, REPEAT, Event, merged_events
 from harness.reports.figures import Figures, figures
 from harness.reports.isolation import LEVEL_WORDS
 from harness.reports.model import Report, clock_words, fault_summary, run_name
@@ -60,10 +50,10 @@ def _whole(report: Report, bug_report: str) -> str:
     record, example = report.record, report.counterexample
     marked = frozenset(report.anomaly.operations) if report.anomaly else frozenset()
     found = figures(record, report.violation_ns, marked)
-    merged, log_notes = events.merged(report, found.rows)
+    merged, log_notes = merged_events(report, found.rows)
     kinds = {event.kind for event in merged}
     # Hundreds of operations per second would push the few log lines out of sight.
-    hidden = (events.REPEAT, events.OPERATION) if any(record.logs.values()) else ()
+    hidden = (REPEAT, OPERATION) if any(record.logs.values()) else ()
     inside = _inside(report)
     scripts = [asset(PLOTTING), "".join(asset(name) for name in SCRIPTS)]
     return page(
@@ -87,7 +77,7 @@ def _whole(report: Report, bug_report: str) -> str:
         recorded=bool(found.total or record.faults or record.roles),
         sentences=_plot_sentences(report, found),
         rows=_rows([event for event in merged if event.kind not in hidden]),
-        kinds=[(name, kind in kinds, kind not in hidden) for kind, name in enumerate(events.KINDS)],
+        kinds=[(name, kind in kinds, kind not in hidden) for kind, name in enumerate(KINDS)],
         nodes=sorted({event.node for event in merged} - {""}),
         log_notes=log_notes,
         clock_words=clock_words(record),
@@ -152,13 +142,8 @@ def page(template: str, scripts: Sequence[str], **values: object) -> str:
         f"default-src 'none'; script-src {' '.join(map(_hash, scripts))}; "
         f"style-src {_hash(style)}; img-src data:; base-uri 'none'; form-action 'none'"
     )
-    return (
-        _templates()
-        .get_template(template)
-        .render(
-            policy=policy, style=Markup(style), scripts=[Markup(it) for it in scripts], **values
-        )
-    )
+    values |= {"policy": policy, "style": Markup(style), "scripts": [*map(Markup, scripts)]}
+    return _templates().get_template(template).render(values)
 
 
 @cache
@@ -267,7 +252,8 @@ def _plot_sentences(report: Report, found: Figures) -> dict[str, str]:
     }
 
 
-def _rows(merged: Sequence[events.Event]) -> list[events.Event]:
-    """The events that are visible without JavaScript: those up to the violation, or the last."""
-    end = next((n + 5 for n, event in enumerate(merged) if event.id == "violation"), len(merged))
-    return [event._replace(text=ESCAPE.sub("", event.text)) for event in merged[:end][-ROWS:]]
+def _rows(merged: Sequence[Event]) -> list[Event]:
+    """The events that are visible without JavaScript: those around the violation, or the last."""
+    middle = next((n for n, event in enumerate(merged) if event.id == "violation"), len(merged))
+    near = merged[: middle + ROWS // 2][-ROWS:]
+    return [event._replace(text=ESCAPE.sub("", event.text)) for event in near]

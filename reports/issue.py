@@ -126,7 +126,7 @@ class _Issue:
         if self.plan.promise and not self.plan.spec.client:
             yield self._prose(f"{name} promises {self.plan.promise}.")
         if report.causes:
-            yield f"**Likely cause:** {self._prose(' '.join(report.causes))}"
+            yield f"**Likely cause:** {self._prose(_without_advice(' '.join(report.causes)))}"
 
     def _system(self) -> Iterator[str]:
         plan, setup, known = self.plan, self.setup, self.plan.versions
@@ -196,12 +196,8 @@ class _Issue:
         """The remarks about the servers. Those of the checks, and options, concern the tester."""
         of_checks = [result.figures.get(REMARK) for result in self.record.results]
         causes = " ".join(self.report.causes)
-        advice = rf"(?<=\.) [^.”]*(?:{'|'.join(FLAGS.values())})\b[^.”]*\.$"
-        return [
-            re.sub(advice, "", remark)
-            for remark in self.record.ending.remarks
-            if remark not in causes and remark not in of_checks
-        ]
+        remarks = (remark for remark in self.record.ending.remarks if remark not in of_checks)
+        return [_without_advice(remark) for remark in remarks if remark not in causes]
 
     def _frequency(self) -> Iterator[str]:
         # The run that found the violation says nothing about how often it repeats.
@@ -293,6 +289,11 @@ class _Issue:
 
     def _files(self, part: str) -> Iterator[str]:
         return (words for it in self.setup.files if it.part == part for words in _file(it))
+
+
+def _without_advice(words: str) -> str:
+    """Removes the last sentence if it names an option of the harness."""
+    return re.sub(rf"(?<=\.) [^.”]*(?:{'|'.join(FLAGS.values())})\b[^.”]*\.$", "", words)
 
 
 def _file(file: Source) -> Iterator[str]:

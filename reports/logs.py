@@ -55,10 +55,10 @@ def notes(record: RunRecord, node: str, log: NodeLog) -> Iterator[str]:
             yield f"the {part} {size:,} bytes are left out. They are in nodes/{node}/log.txt."
     if log.text and not log.received_ns and not (record.plan and record.plan.simulated):
         yield "the times come from the lines, corrected for known skew. “?” is an unknown time."
-        if clock := record.machine_clocks.get(node):
-            offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
-            how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
-            yield f"the wall clock of this machine was {how} the harness's (± {error})."
+    if log.text and (clock := record.machine_clocks.get(node)):
+        offset_ns, error = clock.wall_offset_ns, show_ms(clock.wall_error_ns)
+        how = f"{show_ms(abs(offset_ns))} {'behind' if offset_ns < 0 else 'ahead of'}"
+        yield f"the wall clock of this machine was {how} the harness's (± {error})."
 
 
 def run_time(line: str, zero_ns: int, end_ns: int) -> int | None:

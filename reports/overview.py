@@ -9,6 +9,7 @@ from markupsafe import Markup
 
 from harness.core.units import MILLISECOND, show_ms
 from harness.reports import lanes
+from harness.reports.embedded import decades
 from harness.reports.figures import Figures
 from harness.reports.lanes import LEFT, WIDTH, Frame
 from harness.reports.model import Report
@@ -69,11 +70,7 @@ def probability(report: Report, name: str) -> Markup | None:
 
 
 def _latency(report: Report, figures: Figures, name: str) -> Markup:
-    low, high = 0, 4
-    known = [bucket.p99 for bucket in figures.buckets if bucket.p99]
-    if known:
-        high = max(1, math.ceil(math.log10(max(known) / MILLISECOND)))
-        low = min(0, math.floor(math.log10(max(1, min(known)) / MILLISECOND)))
+    low, high = (round(math.log10(edge)) for edge in decades(figures))
 
     def place(latency_ns: int) -> float:
         share = (math.log10(max(latency_ns, 1) / MILLISECOND) - low) / (high - low)

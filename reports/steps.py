@@ -117,8 +117,7 @@ def _options(plan: Plan) -> str:
 
 
 def _operation(item: Operation, wrong: set[int]) -> tuple[str, str, str]:
-    at = f" at {item.node}" if item.node else ""
-    client = f"{item.client}{at}"
+    client = f"{item.client} at {item.node}" if item.node else item.client
     key = "" if item.call.key is None else f" on {show(item.call.key)}"
     cross = "  ✕" if item.index in wrong else ""
     return instant(item.start), clean(client), shorten(f"{item.words()}{key}{_end(item)}") + cross

@@ -7,12 +7,21 @@ const page = document.documentElement;
 const element = id => document.getElementById(id);
 const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
 // The operations, and all events. Both are ordered by time, and have an array for each column.
-let rows, events;
+let rows, events, textBytes;
+const decoder = new TextDecoder();
+const textOf = event => decoder.decode(textBytes.subarray(events.offset[event], events.offset[event] + events.size[event]));
+
+const bytesOf = letters => new Uint8Array(letters.length).map((_, place) => letters.charCodeAt(place));
+function inflate(text) {
+  const bytes = Uint8Array.fromBase64?.(text) ?? bytesOf(atob(text));
+  return new Response(new Response(bytes).body.pipeThrough(new DecompressionStream('gzip')));
+}
 
 async function unpack() {
-  const letters = atob(run.packed), bytes = new Uint8Array(letters.length);
-  for (let place = 0; place < bytes.length; place++) bytes[place] = letters.charCodeAt(place);
-  [rows, events] = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'))).json();
+  [rows, events] = await inflate(run.packed[0]).json();
+  textBytes = new Uint8Array(await inflate(run.packed[1]).arrayBuffer());
+  let end = 0;
+  events.offset = events.size.map(size => (end += size + 1) - size - 1);
   rows.start = rows.event.map(event => events.at[event]);
   rows.took = rows.start.map((at, row) => 1e3 * (rows.end[row] - at));
 }
@@ -39,5 +48,5 @@ function colour(name) {
   }
   return known[name];
 }
-const faint = (name, alpha) => colour(name).replace('rgb(', 'rgba(').replace(')', ',' + alpha + ')');
+const faint = (name, alpha) => known[name + alpha] ??= colour(name).replace('rgb(', 'rgba(').replace(')', ',' + alpha + ')');
 const forgetColours = () => { known = {}; };

@@ -4,7 +4,7 @@ const ESCAPE = /\x1b\[([\d;]*)[mK]/g;
 const TERMINAL = ['muted', 'bad', 'good', 'warn', 'ok', 'info', 'cyan', ''];
 const list = element('list');
 // `matches` has the events that pass the filters, `shown` those of them in the time window, `first` is the place of the first row in `shown`.
-let matches = [], shown = [], first = 0, selected = -1, searching = false, highlight = null;
+let matches = [], shown = [], first = 0, selected = -1, searching = false, searchable = null, highlight = null;
 const timeText = at => run.timed ? at.toFixed(3) + ' s' : 'event ' + at;
 const inView = event => (view[0] <= 0 || events.at[event] >= view[0]) && (view[1] >= run.duration - 1e-6 || events.at[event] <= view[1]);
 const kindBoxes = [...document.querySelectorAll('[name=kind]')], nodeBoxes = [...document.querySelectorAll('[name=node]')];
@@ -24,7 +24,8 @@ function filterEvents() {
   if (searching !== terms.length > 0) for (const box of kindBoxes) [box.before, box.checked] = [box.checked, !searching || box.before];
   searching = terms.length > 0;
   const kinds = kindBoxes.map(box => box.checked), counts = kinds.map(() => 0);
-  const has = (event, pattern) => pattern.test(events.text[event].replace(ESCAPE, '')) || pattern.test(events.node[event]);
+  if (searching) searchable ??= decoder.decode(textBytes).replace(ESCAPE, '').split('\n');
+  const has = (event, pattern) => pattern.test(searchable[event]) || pattern.test(events.node[event]);
   highlight = new RegExp('(' + (terms.map(term => term.pattern.source).join('|') || '(?!)') + ')', 'i');
   matches = [];
   events.kind.forEach((kind, event) => {
@@ -47,7 +48,7 @@ function rowOf(event) {
   const row = create('div', { id: 'event-' + event, event, role: 'option', ariaSelected: event === selected, className: 'kind' + events.kind[event] });
   const text = create('span', { className: events.tone[event] }), node = events.node[event];
   let className = '';
-  events.text[event].split(ESCAPE).forEach((part, place) => {
+  textOf(event).split(ESCAPE).forEach((part, place) => {
     // Only the 16 basic colours are shown, because the themes have readable versions of them.
     if (place % 2) for (const code of part.replace(/\b[34]8;(5;\d+|2;\d+;\d+;\d+)/g, '39').split(';')) className = /^[39]\d$/.test(code) ? TERMINAL[code[1]] ?? '' : +code ? className : '';
     else text.append(...part.replaceAll('\x1b', '\\x1b').split(highlight).map((textContent, odd) => create(odd % 2 ? 'mark' : 'span', { textContent, className })));
@@ -100,7 +101,7 @@ function reveal(event) {
   element('events').scrollIntoView({ block: 'nearest' });
   list.focus({ preventScroll: true });
 }
-const eventWithId = id => events.id.findIndex(own => String(own) === id);
+const eventWithId = id => Math.max(events.id.indexOf(id), events.id.indexOf(+id));
 const eventAt = at => shown[firstFrom(shown, firstFrom(events.at, at))] ?? shown.at(-1);
 
 function listKey(press) {

@@ -349,7 +349,7 @@ function processesPlot() {
           if (width > 2 * scale || bad || kind) context.strokeRect(x, top, width, tall);
           if (pitch >= 12 && width > 44 * scale && kind !== 1) {
             context.fillStyle = colour('fg');
-            fitted(context, events.text[event].slice(0, 200).replace(/(process \d+|final client): /, ''), x + 4 * scale, y, width - 6 * scale);
+            fitted(context, textOf(event).slice(0, 200).replace(/(process \d+|final client): /, ''), x + 4 * scale, y, width - 6 * scale);
           }
         });
       }
@@ -360,7 +360,6 @@ function processesPlot() {
 // The data has only the nodes whose clock was wrong.
 function clocksPlot() {
   const nodes = Object.keys(run.clocks);
-  if (!nodes.length) return;
   const samples = nodes.map(node => [0, 1].map(column => run.clocks[node].map(sample => sample[column])));
   const all = samples.flatMap(([, offsets]) => offsets);
   const low = Math.min(0, ...all), high = Math.max(0, ...all), room = Math.max(0.01, (high - low) * 0.15);
@@ -388,7 +387,7 @@ function drawPlots() {
     ratePlot();
   }
   processesPlot();
-  clocksPlot();
+  if (element('plot-clocks')) clocksPlot();
   setView(0, run.duration);
 }
 const redraw = () => { forgetColours(); for (const made of plots) made.redraw(false, true); };

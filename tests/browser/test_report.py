@@ -57,11 +57,10 @@ def test_markup_in_values_has_no_effect(open_report: Open) -> None:
     opened = open_report(records.hostile(), viewport=WIDE)
     dialogs: list[str] = []
     opened.page.on("dialog", lambda dialog: dialogs.append(dialog.message))
-    opened.page.get_by_role("button", name="Later rows").click()
     opened.page.locator("#search").fill("onerror")
-    expect(opened.page.locator("#hits")).to_contain_text("3 of 123")
+    expect(opened.page.locator("#list mark").first).to_have_text("onerror")
     assert opened.page.locator("img").count() == 0
-    assert opened.page.locator("#table td", has_text="<img src=x").count() > 0
+    assert opened.page.locator("#list > div", has_text="<img src=x").count() > 0
     assert dialogs == []
     assert opened.messages == []
     assert opened.requests == [opened.address]
@@ -117,41 +116,11 @@ def test_a_history_without_times_counts_events(open_report: Open) -> None:
     opened = open_report(records.untimed(), viewport=WIDE)
     assert opened.windows() == [[0, 12]]
     expect(opened.page.locator("#window")).to_have_text("events 0 – 12")
-    expect(opened.page.locator("#table tr.bad td").first).to_have_text("event 8")
+    expect(opened.page.locator("#list > div", has_text="③")).to_contain_text("event 8")
     expect(opened.page.locator("#plot-latency")).to_have_count(0)
-    opened.page.locator("#table tr.bad button").click()
+    opened.page.keyboard.press("v")
     assert opened.windows() == [[0, 12]]
     assert opened.messages == []
-
-
-def test_search_finds_whole_words(open_report: Open) -> None:
-    page = open_report(records.stale_read(), viewport=WIDE).page
-    rows = page.locator("#table tbody tr")
-    expect(rows).to_have_count(25)
-    expect(page.locator("#table tr.bad")).to_contain_text("✕ violation")
-    page.locator("#search").fill("k7 read p7")
-    expect(page.locator("#hits")).to_have_text("1 of 2,592")
-    expect(rows).to_have_count(1)
-    page.locator("#search").fill("violation")
-    expect(page.locator("#hits")).to_have_text("1 of 2,592")
-    page.locator("#search").fill("unknown")
-    expect(page.locator("#hits")).to_have_text("47 of 2,592, 1 to 25 shown")
-    page.get_by_role("button", name="Later rows").click()
-    expect(page.locator("#hits")).to_have_text("47 of 2,592, 23 to 47 shown")
-    page.locator("#search").fill("no such thing")
-    expect(rows).to_have_count(0)
-    page.locator("#search").fill("k7")
-    page.get_by_role("button", name="return").click()
-    first = rows.first.locator("td").nth(1)
-    expect(first).to_have_text("21.918 s")
-    page.get_by_role("button", name="return").click()
-    expect(first).to_have_text("23.345 s")
-
-
-def test_a_row_zooms_the_plots(open_report: Open) -> None:
-    opened = open_report(records.stale_read(), viewport=WIDE)
-    opened.page.locator("#table tr.bad button").click()
-    assert opened.windows() == about(23.143, 23.545)
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
@@ -192,23 +161,25 @@ def test_without_javascript(open_report: Open) -> None:
     expect(page.locator("svg.ce .bar.bad").first).to_be_visible()
     expect(page.locator(".still svg")).to_have_count(3)
     expect(page.locator(".still svg").first).to_be_visible()
-    expect(page.locator("#table tr.bad")).to_contain_text("✕ violation")
+    expect(page.locator("#list")).to_contain_text("✕ violation")
     expect(page.get_by_text("need JavaScript")).to_be_visible()
     for control in ("#search", ".tools", "#theme", "[data-copy]"):
         expect(page.locator(control).first).not_to_be_visible()
-    page.locator("summary", has_text="n2: end of the log").click()
     expect(page.get_by_text("served locally, lease valid")).to_be_visible()
     assert opened.requests == [opened.address]
 
 
-def test_narrow_screens_scroll_only_the_figures(open_report: Open) -> None:
+def test_a_phone_shows_the_whole_proof(open_report: Open) -> None:
     page = open_report(records.stale_read(), viewport={"width": 400, "height": 860}).page
     assert page.evaluate("document.documentElement.scrollWidth") <= 400
     expect(page.locator("h1")).to_be_in_viewport()
-    figure = page.locator("#why figure").first
-    assert figure.evaluate("item => item.scrollWidth > item.clientWidth")
-    figure.scroll_into_view_if_needed()
-    expect(page.locator("svg.ce .bar.bad").first).to_be_in_viewport(ratio=0.9)
+    page.locator("#why .steps").evaluate("item => item.scrollIntoView()")
+    bars = page.locator(".steps rect")
+    expect(bars).to_have_count(3)
+    for bar in bars.all():
+        expect(bar).to_be_in_viewport(ratio=0.9)
+    boxes = bars.evaluate_all("bars => bars.map(bar => bar.getBoundingClientRect().toJSON())")
+    assert boxes[1]["right"] < boxes[2]["left"]
 
 
 def test_on_paper(open_report: Open, tmp_path: Path) -> None:
@@ -219,7 +190,7 @@ def test_on_paper(open_report: Open, tmp_path: Path) -> None:
     page.emulate_media(media="print")
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") == "rgb(255, 255, 255)"
     expect(page.locator(".still svg").first).to_be_visible()
-    expect(page.locator(".plots")).not_to_be_visible()
+    expect(page.locator(".plots").last).not_to_be_visible()
     expect(page.locator(".tools")).not_to_be_visible()
     assert opened.messages == []
 

@@ -18,7 +18,7 @@ OUTSIDE = """() => [...document.querySelectorAll('svg.cycle text')].filter(text 
 }).map(text => text.textContent)"""
 
 
-def test_the_cycle_the_script_and_the_table(open_report: Open) -> None:
+def test_the_cycle_the_script_and_the_events(open_report: Open) -> None:
     keys = [HOSTILE, *range(1, 8)]
     steps = [[("r", key, ()), ("append", keys[at - 1], 1)] for at, key in enumerate(keys)]
     ring = made.anomaly("G2-item", steps, [(at, "rw", key) for at, key in enumerate(keys, 1)])
@@ -33,8 +33,12 @@ def test_the_cycle_the_script_and_the_table(open_report: Open) -> None:
     page.get_by_role("button", name="Copy the script").click()
     expect(page.get_by_role("button", name="Copy the script")).to_have_text("Copied")
     assert page.evaluate("navigator.clipboard.readText()") == made.script_of(ring)
-    page.locator("#search").fill("T3")
-    expect(page.locator("#table tbody tr")).to_contain_text(["read 2 → []; append 1 1"])
+    page.locator("svg.cycle g", has_text="T3").click()
+    expect(page.locator("[aria-selected=true]")).to_contain_text("read 2 → []; append 1 1")
     assert page.locator("img").count() == 0
     assert opened.messages == []
     assert Axe().run(page, context="#why").violations_count == 0
+    page.set_viewport_size({"width": 390, "height": 800})
+    expect(page.locator("svg.cycle")).to_be_hidden()
+    page.locator(".steps.phone a", has_text="T4").click()
+    expect(page.locator("[aria-selected=true]")).to_contain_text("read 3 → []; append 2 1")

@@ -36,7 +36,7 @@ def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
     assert 'failures="0"' in (folder / "junit.xml").read_text()
     for node in ("n1", "n2", "n3"):
         kept = {path.name for path in (folder / "nodes" / node).iterdir()}
-        assert kept == {"log.txt", "trace.jsonl", "files.txt"}
+        assert kept == {"log.txt", "log-times.txt", "trace.jsonl", "files.txt"}
     record = load_run(folder)
     assert {fault.kind for fault in record.faults} == {"partition", "kill", "clock", "resources"}
     assert all(fault.bit.holds and fault.healed.holds for fault in record.faults)

@@ -12,6 +12,8 @@ import pytest
 
 from harness.runtime.docker import compose
 from harness.runtime.docker.engine import Engine
+from harness.store import load_run
+from harness.store.node_logs import read_logs
 from tests import audit
 from tests.cli.commands import ROOT, harness_process, start
 
@@ -59,6 +61,8 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
     assert not audit.on_engine(run.pid)
     (folder,) = (tmp_path / "runs").glob("*/2*")
     assert "serves" in (folder / "nodes" / "a" / "log.txt").read_text()
+    log = read_logs(folder, load_run(folder).origin_ns, 0)["a"]
+    assert len(log.received_ns) == log.text.count("\n") and log.received_ns[0] < 0
 
 
 def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) -> None:

@@ -244,5 +244,5 @@ def test_a_stored_run_is_corrected_when_it_is_loaded(tmp_path: Path) -> None:
         assert abs(span.start - true.start) <= record.machine_clocks[span.node].error_ns
     page = html.render(build(replace(record, wall_ns=-5 * SECOND)))
     assert "was 3.0 s ahead of the harness" in page
-    assert "2.000 s  00:00:00.000 started" in page
+    assert '2.000 s</span><b>n1</b><span class="">00:00:00.000 started' in page
     assert "ms apart may appear in the wrong order" in page

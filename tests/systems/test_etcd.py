@@ -54,7 +54,7 @@ def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     folder = tmp_path / "runs" / "latest"
     for node in NODES:
         assert {path.name for path in (folder / "nodes" / node).iterdir()} == {
-            *("log.txt", "files.txt")
+            *("log.txt", "log-times.txt", "files.txt")
         }
     assert not (folder / "nodes" / "n1" / "trace.jsonl").exists()
     assert "in the traces of" not in (folder / "report.html").read_text()

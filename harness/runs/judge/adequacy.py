@@ -185,7 +185,7 @@ def _too_few_writes(record: RunRecord) -> str:
         ((error, count),) = Counter(it.error for it in writes).most_common(1)
         return f"no write succeeded ({count:,} × {error})"
     least = 1 if record.plan and record.plan.script else MIN_WRITES
-    words = f"only {counted(succeeded, 'write')} succeeded, fewer than the {least} that a run needs"
+    words = f"only {counted(succeeded, 'write')} succeeded, fewer than {least}"
     return words if succeeded < least else ""
 
 

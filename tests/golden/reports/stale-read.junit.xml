@@ -8,11 +8,11 @@
   majority for 1.3 s and was still leader of term 3, while n4 was leader of
   term 4.
 
-  p2  ①├ write 3 ┤
-  p5                 ②├ write 4 ┤
-  p7                             ③├ read → 3 ┤ ✕   legal: 4
-  k7     ? or 3  │ 3 │  3 or 4  │   4 only
-      during F2 partition n1 n2 | n3 n4 n5 (leader was n2)
+  process 2  ①├ write 3 ┤
+  process 5                 ②├ write 4 ┤
+  process 7                             ③├ read → 3 ┤ ✕   legal: 4
+  k7            ? or 3  │ 3 │  3 or 4  │   4 only
+             during F2 partition n1 n2 | n3 n4 n5 (leader was n2)
 
   2,592 operations: 2,533 ok, 12 failed, 47 unknown. 5 faults: all took
   effect, all undone.

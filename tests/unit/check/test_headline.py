@@ -60,3 +60,22 @@ def test_no_loss_is_mentioned_only_if_all_final_reads_succeeded() -> None:
     unread = Operation(10, FIRST_FINAL + 1, Call("read", "j"), Outcome.INFO, 92, None)
     for operations in ((), (READ, unread)):
         assert "No loss" not in headline("x", [found(OLD)], History(operations))
+
+
+def test_lost_records_are_counted() -> None:
+    result = found(Anomaly("lost record", "The value 6 …"), lost_record=229, records=1318)
+    assert headline("x", [result], History(())) == "x lost data: 229 of 1,318 records disappeared."
+
+
+@pytest.mark.parametrize(
+    ("asked", "words"),
+    [
+        ("serializable", "x broke the isolation level serializable"),
+        ("read-committed", "x at read committed did not keep the level serializable"),
+    ],
+)
+def test_an_isolation_anomaly_is_explained(asked: str, words: str) -> None:
+    anomalies = (Anomaly("lost-update", "T1 …"),)
+    result = CheckResult("serializable", Verdict.INVALID, "a; b", anomalies, {"asked": asked})
+    meaning = "two transactions read the same version of a key, and both changed it"
+    assert headline("x", [result], History(())) == f"{words}: {meaning} (lost update)."

@@ -14,8 +14,12 @@ from harness.core.explanation import Estimate, Explanation
 from harness.core.run import RunRecord
 from harness.core.settings import Settings
 from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
+from harness.reports.counterexample import counterexample_of
 from harness.reports.probability import MOST_LABELS, Curve, percent
+from harness.runs.judge.cause import with_cause
+from harness.runs.judge.verdict import with_doubt
 from tests.unit.reports import explanations, records
+from tests.unit.reports.test_isolation import SKEW
 
 
 def first_screen(record: RunRecord) -> str:
@@ -98,7 +102,33 @@ def test_the_first_screen_has_the_one_command_that_helps_most():
     assert next_step(with_plan(explained, shrunk_from="runs/1")).startswith("harness replay ")
     assert next_step(records.valid()).endswith("--test-count 20")
     assert next_step(records.unknown()).endswith("--timeout 600")
-    assert "--time-limit" in next_step(records.inadequate())
+
+
+def test_the_next_step_fits_the_reason_of_an_inconclusive_run():
+    def after(reason: str) -> str:
+        return next_step(replace(run, ending=with_doubt(run.ending, reason)))
+
+    run = records.valid()
+    assert "--time-limit 120" in after("only 3 writes succeeded, fewer than 10")
+    assert "--nemesis none" in after("no write succeeded (9 × refused)")
+    assert "--time-limit" not in after("P1 partition (n1 | n2) had no effect: no packets")
+
+
+def test_the_next_step_after_a_weak_isolation_level_is_a_stronger_one():
+    spec = replace(records.PLAN.spec, isolation="read-committed", promise="serializable")
+    run = with_cause(with_plan(SKEW, spec=spec))
+    assert "--isolation serializable" in next_step(run)
+    assert next_step(with_cause(SKEW)).startswith("harness shrink")
+
+
+def test_a_proof_keeps_the_ends_of_long_values_and_names_no_unclear_value():
+    def legal(*values: str) -> str:
+        example = counterexample_of(records.stale_read(), replace(records.STALE, legal=values))
+        assert example is not None
+        return example.sentence(example.actors[-1])
+
+    assert re.search(r"x1 or x+…x+2\.$", legal("x" * 99 + "1", "x" * 99 + "2"))
+    assert "Legal" not in legal("?")
 
 
 def test_the_other_commands_are_below_the_counterexample():

@@ -20,7 +20,7 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import Verdict
-from harness.reports import embedded, html
+from harness.reports import html
 from harness.reports.figures import KEPT_LIMIT, SLOWEST, figures
 from harness.reports.model import build
 from harness.runs.judge.descriptions import described
@@ -83,8 +83,17 @@ def data_of(found: Page) -> Any:
     return json.loads(text)
 
 
-def rows_of(packed: str) -> Any:
-    return json.loads(gzip.decompress(base64.b64decode(packed)))
+def unpacked(found: Page) -> Any:
+    """Returns the columns of the operations, and those of the events."""
+    columns, texts = (gzip.decompress(base64.b64decode(part)) for part in data_of(found)["packed"])
+    rows, events = json.loads(columns)
+    events["text"] = texts.decode().split("\n")
+    rows |= {name: [events[name][event] for event in rows["event"]] for name in events}
+    return rows, events
+
+
+def rows_of(found: Page) -> Any:
+    return unpacked(found)[0]
 
 
 @pytest.mark.parametrize("name", ALL)
@@ -122,7 +131,7 @@ def test_hostile_text_stays_text_everywhere() -> None:
     assert found.text.count(HOSTILE) > 30
     data = data_of(found)
     assert HOSTILE in data["nodes"][0]
-    assert any(HOSTILE in word for word in rows_of(data["rows"])["value"])
+    assert any(HOSTILE in word for word in rows_of(found)["text"])
 
 
 def test_the_first_screen_of_a_violation() -> None:
@@ -227,21 +236,21 @@ def test_a_history_without_times() -> None:
     assert "0.000 s" not in text
     data = data_of(found)
     assert (data["timed"], data["duration"], data["violation"]) == (False, 12, 11)
-    assert rows_of(data["rows"])["start"] == [0, 4, 8]
+    assert rows_of(found)["at"] == [0, 4, 8]
 
 
 def test_embedded_rows_are_the_operations() -> None:
     record = records.stale_read()
-    data = data_of(page(record))
-    rows = rows_of(data["rows"])
+    data = data_of(found := page(record))
+    rows = rows_of(found)
     operations = record.history.operations
     for number, item in enumerate(operations):
-        assert rows["start"][number] == round(item.start / SECOND, 6)
+        assert rows["at"][number] == round(item.start / SECOND, 6)
         end = rows["end"][number]
         assert end == (None if item.end is None else round(item.end / SECOND, 6))
-        assert (rows["f"][number], rows["key"][number]) == (item.call.f, item.call.key)
+        assert f"{item.words()} on {item.call.key}" in rows["text"][number]
     assert data["violation"] == 23.345
-    assert data["culprit"] == 4131
+    assert rows["id"][rows["tone"].index("bad")] == 4131
     assert data["latency"] == [1.0, 1000.0]
     assert data["lanes"] is None
 
@@ -253,21 +262,6 @@ def test_many_processes_share_the_lane_of_their_client() -> None:
         for number, item in enumerate(record.history.operations)
     )
     assert data_of(page(replace(record, history=History(operations))))["lanes"] == 10
-
-
-def test_values_in_the_table() -> None:
-    def value(f: str, sent: Any, got: Any, outcome: Outcome = Outcome.OK) -> str:
-        return embedded.value_text(Operation(0, 0, Call(f, "k", sent), outcome, 0, 1, got))
-
-    assert value("read", None, None) == "nil"
-    assert value("read", None, 3) == "3"
-    assert value("read", None, None, Outcome.INFO) == ""
-    assert value("write", 4, None) == "4"
-    assert value("cas", (1, 2), None) == "[1 2]"
-    assert value("delete", None, None) == ""
-    assert value("txn", (("r", "x", None),), (("r", "x", 3),)) == "read x → 3"
-    assert value("txn", (("r", "x", None),), None, Outcome.INFO) == "read x"
-    assert len(value("write", "x" * 1000, None)) == embedded.VALUE
 
 
 def test_the_plotting_library_is_in_the_page() -> None:
@@ -321,19 +315,11 @@ def test_many_operations_stay_small() -> None:
     found = Page(text)
     assert "Lines and counts include all 200,000 operations." in found.text
     data = data_of(found)
-    rows = rows_of(data["rows"])
-    assert data["total"] == 200_000
-    assert SLOWEST <= len(rows["f"]) <= KEPT_LIMIT + SLOWEST
+    rows = rows_of(found)
+    assert SLOWEST <= len(rows["id"]) <= KEPT_LIMIT + SLOWEST
     widths = record.duration_ns / SECOND / len(data["buckets"]["start"])
     assert sum(data["buckets"]["rates"][0]) * widths == pytest.approx(200_000, rel=1e-3)
-    assert culprit in rows["index"]
-
-
-def test_logs_are_cut_to_their_end() -> None:
-    record = replace(records.valid(), logs={"n1": "old line\n" + "x" * 70_000 + "\nlast line\n"})
-    text = page(record).text
-    assert "last line" in text
-    assert "old line" not in text
+    assert culprit in rows["id"]
 
 
 def test_plots_have_descriptions() -> None:

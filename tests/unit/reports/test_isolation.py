@@ -18,7 +18,7 @@ from harness.core import causes as ids
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, ExitCode, Verdict
-from harness.reports import build, cycle, embedded, final, html, issue, junit, steps
+from harness.reports import build, cycle, final, html, issue, junit, steps
 from harness.reports.annotations import commands
 from harness.reports.console import Console
 from harness.reports.isolation import Proof
@@ -27,7 +27,10 @@ from harness.store import load_run
 from tests.unit.reports import golden, records
 from tests.unit.reports import transactions as made
 
-LINE = "Asked for serializable; kept snapshot isolation; 3 write skews."
+LINE = (
+    "The clients asked for serializable. The database kept snapshot isolation. "
+    "The check found 3 write skews."
+)
 REASON = "T2 comes before T1, because T2 read key 4 and missed T1's write."
 SKEW = made.run(made.WRITE_SKEW, made.READ_SKEW, isolation="serializable")
 
@@ -49,7 +52,6 @@ def test_the_words_of_a_transaction() -> None:
     item = Operation(0, 0, Call("txn", None, done), Outcome.OK, 0, 1, done)
     assert item.words() == "append 3 7; read 4 → [… 997 998 999]; select = 1 → [[2 1]]; odd"
     assert replace(item, outcome=Outcome.INFO).words() == "append 3 7; read 4; select = 1; odd"
-    assert embedded.key_text(item) == "3 4"
 
 
 def test_the_console() -> None:
@@ -65,7 +67,7 @@ def test_the_console_without_utf_8() -> None:
 
 def test_a_run_that_passed_shows_its_level_but_no_violation(tmp_path: Path) -> None:
     text = "\n".join(final.lines(build(passed())))
-    assert LINE in text and "comes before" not in text
+    assert LINE in " ".join(text.split()) and "comes before" not in text
     page = reports.write(passed(), tmp_path).read_text()
     assert "Why a stronger level does not hold: write skew (G2-item)" in page
     assert "Why this is a violation" not in page
@@ -93,7 +95,7 @@ def test_all_views_have_the_same_facts() -> None:
     report, script = build(SKEW), made.script_of(made.WRITE_SKEW)
     xml = "".join(ET.fromstring(junit.render(report)).itertext())
     for text in (xml, issue.text(report), commands([report])[0]):
-        assert LINE in text and REASON in text
+        assert LINE in " ".join(text.split()) and REASON in text
     assert f"  {REASON}" in steps.story(SKEW, kept=False)
     assert script in xml and "snapshot-isolation: no violation found" in xml
     assert "\nBEGIN ISOLATION LEVEL SERIALIZABLE;\n" in issue.text(report)

@@ -16,10 +16,12 @@ from markdown_it import MarkdownIt
 
 from harness.cli.run import run_command
 from harness.cli.shrink import shrink_command
+from harness.core.causes import Cause
 from harness.core.run import RunRecord
 from harness.core.settings import Settings
 from harness.core.setup import CLIENT, REPLAYS, SEEDS, SERVER, SUITE, Repeats, Setup, Source
-from harness.reports import build, issue, log_excerpt, logs, markdown
+from harness.reports import build, issue, log_excerpt, markdown
+from harness.reports.events import merged_events
 from harness.runs.series.repeats import note_replays
 from harness.runs.setup import packages
 from harness.runs.setup.recorder import SetupRecorder
@@ -72,7 +74,7 @@ def test_the_files_are_shown_as_they_were_and_without_secrets(
     server = "sh start.sh cluster.key sesame-5 --password 'sesame 4'"
     run = recorded(FILES, server=server, client="client.py")
     text = issue.text(build(run))
-    assert "sesame" not in logs.of_node(build(run).record, "n1", None).text
+    assert "sesame" not in str(merged_events(build(run), ()))
     assert "sesame" not in text + Path("run/setup.json").read_text()
     golden.check("issue.txt", text)
 
@@ -101,7 +103,9 @@ def test_the_text_has_nothing_that_only_concerns_the_tester() -> None:
         setup=Setup(guest_kernel="6.1-guest"),
         faults=(replace(run.faults[0], kind="power", words="n1 power lost"),),
         results=tuple(replace(result, figures={"remark": outage}) for result in run.results),
-        ending=replace(run.ending, remarks=remarks),
+        ending=replace(
+            run.ending, remarks=remarks, cause=Cause(evidence=("A race. Try --settled.",))
+        ),
     )
     text = issue.text(build(run))
     assert not re.findall("overload|settled|/out|7.7-host|power n1 power", text)

@@ -1,7 +1,4 @@
-"""Tests how the logs of nodes are shown.
-
-Each line gets its time in the run, and the log starts just before the violation.
-"""
+"""Tests that the time of day in a log line becomes a time in the run."""
 
 from __future__ import annotations
 
@@ -32,15 +29,3 @@ ZERO = round(datetime(2026, 12, 17, 23, 59, 50, tzinfo=UTC).timestamp()) * SECON
 def test_run_time(line: str, seconds: float | None) -> None:
     at = logs.run_time(line, ZERO, 60 * SECOND)
     assert at == (None if seconds is None else round(seconds * SECOND))
-
-
-def test_a_log_starts_just_before_the_violation() -> None:
-    text = "".join(f"00:00:{second:02d} line {second}\n  more\n" for second in range(40))
-    found = logs.view(text, ZERO, 60 * SECOND, 30 * SECOND)
-    shown = found.text.splitlines()
-    assert found.found
-    assert shown[logs.BEFORE] == "   30.000 s  ──── ✕ violation ────"
-    assert shown[logs.BEFORE + 1] == "   30.000 s  00:00:20 line 20"
-    assert found.earlier.splitlines()[0] == "   10.000 s  00:00:00 line 0"
-    without = logs.view(text, None, 60 * SECOND, 30 * SECOND)
-    assert (without.text, without.found) == (text.removesuffix("\n"), False)

@@ -218,7 +218,7 @@ def test_any_violation_can_be_drawn(drawn: tuple[RunRecord, Anomaly]) -> None:
     root = ET.fromstring(picture)
     assert "style=" not in picture
     assert {child.tag for child in root.iter()} <= {
-        "svg", "title", "desc", "defs", "marker", "path", "pattern", "rect", "line", "text",
+        "svg", "title", "desc", "defs", "marker", "path", "pattern", "rect", "line", "text", "g",
     }  # fmt: skip
     for element in root.iter("rect"):
         assert float(element.get("width", "0")) >= 0

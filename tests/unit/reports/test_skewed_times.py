@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,8 +11,9 @@ from harness.agent.clock.rules import Skew
 from harness.core.cluster import ClockSkew
 from harness.core.effects import Effect, EffectSpan
 from harness.core.units import SECOND
-from harness.reports.logs import view
+from harness.reports.logs import line_times
 from harness.reports.skewed_times import true_times
+from tests.unit.reports import records
 
 START, END, LAST = 10 * SECOND, 20 * SECOND, 60 * SECOND
 SKEWS = st.one_of(
@@ -32,12 +35,16 @@ def test_the_true_time_is_among_the_possible_ones(skew: ClockSkew, times: list[i
         assert any(abs(it - true) < 10 for it in possible)
 
 
-def test_a_clock_that_is_ahead_does_not_move_the_violation() -> None:
-    text = "00:00:05 a\n00:00:42 b\n00:00:22 c\n00:00:45 d"
-    log = view(text, 0, LAST, 25 * SECOND, spans(ClockSkew(30 * SECOND)))
-    times = [float(it.split()[0]) for it in log.text.splitlines()]
-    assert times == [5, 12, 22, 25, 45]
+def times_of(*lines: str) -> list[tuple[float, bool]]:
+    fault = replace(records.FAULTS[0], effects=(*spans(ClockSkew(30 * SECOND)),))
+    run = replace(records.valid(), faults=(fault,), wall_ns=0, duration_ns=LAST)
+    return [(at / SECOND, sure) for at, sure in line_times(run, "n1", lines)]
+
+
+def test_a_clock_that_is_ahead_does_not_move_a_line() -> None:
+    times = times_of("00:00:05 a", "00:00:42 b", "00:00:22 c", "00:00:45 d")
+    assert times == [(5, True), (12, True), (22, True), (45, True)]
 
 
 def test_a_time_that_the_clock_showed_twice_is_not_guessed() -> None:
-    assert view("00:00:42 b", 0, LAST, None, spans(ClockSkew(30 * SECOND))).text.split()[0] == "?"
+    assert times_of("00:00:42 b") == [(12, False)]

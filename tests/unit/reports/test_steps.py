@@ -46,11 +46,11 @@ def record(hostile: str = "late") -> RunRecord:
 def test_steps() -> None:
     assert lines(record()) == (
         "raft with the seeded bug early-ack: 2 nodes, 2 clients, seed 7, sim",
-        "  1  0.010 s  client 0 at n1  write 3 on k1, ok after 12 ms  ✕",
-        "  2  0.030 s  fault K1        kill n2, until 0.050 s",
-        "  3  0.030 s  client 1 at n2  read on k1, refused after 1.0 ms (late)",
-        "  4  0.060 s  client 0        read on k1, unknown (timed out)",
-        "  5  0.090 s  final at n2     read → nil on k1, ok after 1.0 ms  ✕",
+        "  1  0.010 s  process 0 at n1     write 3 on k1, ok after 12 ms  ✕",
+        "  2  0.030 s  fault K1            kill n2, until 0.050 s",
+        "  3  0.030 s  process 1 at n2     read on k1, refused after 1.0 ms (late)",
+        "  4  0.060 s  process 2           read on k1, unknown (timed out)",
+        "  5  0.090 s  final client at n2  read → nil on k1, ok after 1.0 ms  ✕",
         "✕ linearizable: The write of 3 is lost.",
     )
 

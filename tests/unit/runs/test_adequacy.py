@@ -60,7 +60,7 @@ def test_a_run_that_tested_enough_passes() -> None:
             [fault("F1")],
             "only 1 of 100 operations succeeded while a fault was in force",
         ),
-        ([*MANY, *ENOUGH[1:], AFTER], [fault("F1")], "only 9 of 9"),
+        ([*MANY, *ENOUGH[1:], AFTER], [fault("F1")], "only 9 operations"),
         (
             [*MANY, *ENOUGH, *[operation("write", 4, 110, 120, FAIL)] * 190, AFTER],
             [fault("F1")],
@@ -154,7 +154,7 @@ def test_a_run_with_few_successful_writes_is_inconclusive() -> None:
     refused = operation("write", 99, 10, 20, FAIL)
     reads = [operation("read", 1, 30, 40) for _ in range(50)]
     run = record([*MANY[:9], refused, *reads], [], nemeses=())
-    assert adequacy(run).reasons == ("9 writes succeeded, fewer than 10",)
+    assert adequacy(run).reasons == ("only 9 writes succeeded, fewer than 10",)
     assert run.plan is not None
     # A script consists of the few calls that a violation needs.
     assert adequacy(replace(run, plan=replace(run.plan, script=Script((), ())))).adequate

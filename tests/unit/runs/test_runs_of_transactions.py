@@ -39,7 +39,7 @@ ABORTED = txn(("append", 1, 2), outcome=FAIL, error="40001")
         ),
         ([*WRITES, *IDLE, txn(("rp", ("=", 2), ((21, 2),)))], None),
         ([*WRITES, *MORE, FINAL], None),
-        ([*WRITES[:9], SEEN], "9 writes succeeded, fewer than 10"),
+        ([*WRITES[:9], SEEN], "only 9 writes succeeded, fewer than 10"),
         ([SEEN] * 20, "nothing was written, only read"),
         (
             [*WRITES, SEEN, *[ABORTED] * 200],
