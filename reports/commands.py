@@ -85,8 +85,8 @@ def _offered(record: RunRecord) -> dict[str, Command]:
             )
             words = "Sends more requests over a longer time."
             found["more"] = Command("Test more", run_command(replace(plan, spec=more)), words)
-        if plan.follows and (command := _with_other_setting(record, plan)):
-            found["setting"] = command
+        if plan.follows and (other := _with_other_setting(record, plan)):
+            found["setting"] = other
     if record.crash:
         words = "Starts the server on the stored files, and checks its answers."
         found.pop("replay", None)
@@ -118,7 +118,7 @@ def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
         command = run_command(replace(plan, spec=replace(spec, isolation=SERIALIZABLE)))
         return Command("Ask for serializable", command, "Shows if a stronger level prevents this.")
     if spec.nemeses and re.search("too little: (no write succeeded|none of)", ending.sentence):
-        command = run_command(replace(plan, spec=replace(spec, nemeses=(), optional=())))
+        command = run_command(replace(plan, spec=replace(spec, nemeses=(), from_all=())))
         return Command("Try it without faults", command, "Shows if the client works at all.")
     return None
 

@@ -55,10 +55,9 @@ def _whole(report: Report, bug_report: str) -> str:
     # Hundreds of operations per second would push the few log lines out of sight.
     hidden = (REPEAT, OPERATION) if any(record.logs.values()) else ()
     inside = _inside(report)
-    scripts = [asset(PLOTTING), "".join(asset(name) for name in SCRIPTS)]
     return page(
         "report.html.j2",
-        scripts,
+        [asset(PLOTTING), "".join(asset(name) for name in SCRIPTS)],
         report=report,
         example=example,
         faults=sorted(report.faults, key=lambda view: view.record.began_ns or view.record.asked_ns),

@@ -140,8 +140,7 @@ def _draw_faults(picture: Picture, example: Counterexample, layout: _Layout) -> 
         picture.rect(f"tint {colour}", left, top, right - left, layout.height - top - 10)
         picture.rect(f"pole {colour}", left, y - 11, 2, top - y + 11)
         words = f"{fault.id} {shorten(fault_words(fault), 80)}, {span(began, fault.ended_ns)}"
-        wide = text_width(words, 13, bold=True)
-        x = max(EDGE, min(left + 7, layout.right - wide))
+        x = max(EDGE, min(left + 7, layout.right - text_width(words, 13, bold=True)))
         picture.text(f"fault {colour}", x, y, words)
     if example.faults_missing:
         words = f"and {counted(example.faults_missing, 'more fault')}"

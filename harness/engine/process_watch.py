@@ -125,6 +125,7 @@ def timing_logs(homes: Sequence[Path]) -> Iterator[None]:
     Servers write directly to their files, because with a pipe a busy harness would block them.
     """
     times: dict[Path, dict[int, int]] = {home / "log.txt": {} for home in homes}
+    timer: asyncio.TimerHandle
 
     def look() -> None:
         nonlocal timer

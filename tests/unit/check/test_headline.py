@@ -76,6 +76,7 @@ def test_lost_records_are_counted() -> None:
 )
 def test_an_isolation_anomaly_is_explained(asked: str, words: str) -> None:
     anomalies = (Anomaly("lost-update", "T1 …"),)
-    result = CheckResult("serializable", Verdict.INVALID, "a; b", anomalies, {"asked": asked})
+    reason = "kept read committed; 2 read skews and 1,200 lost updates"
+    result = CheckResult("serializable", Verdict.INVALID, reason, anomalies, {"asked": asked})
     meaning = "two transactions read the same version of a key, and both changed it"
-    assert headline("x", [result], History(())) == f"{words}: {meaning} (lost update)."
+    assert headline("x", [result], History(())) == f"{words}: {meaning} (1,200 lost updates)."
