@@ -3,6 +3,7 @@
 python -m benchmarks.report [OPERATIONS LOG_LINES]
 
 "Open" lasts from the start of the navigation until the plots and the list are painted.
+On a busy machine, only the CPU times say something.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import os
 import sys
 import time
+from collections import defaultdict
 from dataclasses import replace
 from functools import partial
 from itertools import accumulate
@@ -67,15 +69,23 @@ def large_run(folder: Path, operations: int, lines: int) -> RunRecord:
 def main(operations: int = 100_000, lines: int = 200_000) -> None:
     """Prints the times."""
     with TemporaryDirectory() as folder, sync_playwright() as playwright:
-        run, began = large_run(Path(folder), operations, lines), time.perf_counter()
+        run, began = large_run(Path(folder), operations, lines), time.process_time()
         path = reports.write(run, Path(folder))
-        print(f"write: {time.perf_counter() - began:.1f} s, {path.stat().st_size / 1e6:.1f} MB")
-        times: dict[str, list[float]] = {"open": [], "first search": []}
+        print(
+            f"write, CPU: {time.process_time() - began:.1f} s, {path.stat().st_size / 1e6:.1f} MB"
+        )
+        times: dict[str, list[float]] = defaultdict(list)
         for _ in range(REPEATS):
             browser = playwright.chromium.launch(executable_path=chromium(), args=["--no-sandbox"])
             page = browser.new_page(offline=True)
+            session = page.context.new_cdp_session(page)
+            session.send("Performance.enable")
             page.goto(path.as_uri())
             times["open"].append(page.evaluate(PAINTED))
+            metrics = session.send("Performance.getMetrics")["metrics"]
+            cpu = {metric["name"]: metric["value"] for metric in metrics}
+            times["open, CPU of the page's main thread"].append(cpu["ThreadTime"])
+            times["open, CPU of the page's process"].append(cpu["ProcessTime"])
             content = page.locator("#filters p").last.inner_text()
             began = page.evaluate(PAINTED)
             page.locator("#search").fill("warn apply.go:350")

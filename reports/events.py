@@ -17,8 +17,11 @@ from harness.reports.words import clean, counted, fault_words, numeral, shorten,
 
 KINDS = ("proof", "faults and leaders", "warnings", "other log lines", "repeats", "operations")
 PROOF, CLUSTER, LOG_WARNING, LOG, REPEAT, OPERATION = range(len(KINDS))
-MOST_ALIKE, PERIOD_NS = 3, 10_000_000_000
-"""Further lines of a node in this period that differ only in their numbers count as repeats."""
+MOST_ALIKE, PERIOD_NS, NEAR_NS = 3, 10_000_000_000, 50_000_000
+"""Further lines of a node in this period that differ only in their numbers count as repeats.
+
+Lines near the violation never do, because their numbers may explain it.
+"""
 
 SHORT, LONG = 200, 4000
 """The maximum length in characters of an ordinary operation, and of other events."""
@@ -64,13 +67,12 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
 
 def operation_text(operation: Operation, limit: int = SHORT) -> str:
     """For example: ``process 7: read → 3 on k7``."""
-    words = operation.words()
+    words, ending = operation.words(), _ENDINGS[operation.outcome]
     if len(words) > limit and operation.call.f != "txn" and isinstance(operation.result, tuple):
         words += f" ({counted(len(operation.result), 'element')})"
     key = "" if operation.call.key is None else f" on {shorten(show(operation.call.key), limit)}"
     error = f": {shorten(operation.error, limit)}" if operation.error else ""
-    ending = _ENDINGS[operation.outcome] + error
-    return f"{operation.client}: {without_middle(words, limit)}{key}{ending}"
+    return f"{operation.client}: {without_middle(words, limit)}{key}{ending}{error}"
 
 
 def _of_operations(report: Report, operations: Sequence[Operation]) -> Iterator[Event]:
@@ -114,7 +116,8 @@ def _of_cluster(record: RunRecord) -> Iterator[Event]:
 
 def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
     record, events, notes = report.record, list[Event](), dict[str, list[str]]()
-    read = record.read_logs(report.violation_ns or record.duration_ns) if record.read_logs else {}
+    focus_ns = report.violation_ns or record.duration_ns
+    read = record.read_logs(focus_ns) if record.read_logs else {}
     for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():
         lines = ESCAPE.sub("", log.text).split("\n")
         times, name = logs.line_times(record, node, lines, log.received_ns), clean(node)
@@ -126,7 +129,8 @@ def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
                 shape = text.encode().translate(None, _HEX_DIGITS), at // PERIOD_NS
                 level, earlier = alike.get(shape) or (severity(line[:SHORT]), 0)
                 alike[shape] = level, earlier + 1
-                kind = REPEAT if earlier >= MOST_ALIKE else LOG_WARNING if level else LOG
+                repeats = earlier >= MOST_ALIKE and abs(at - focus_ns) > NEAR_NS
+                kind = REPEAT if repeats else LOG_WARNING if level else LOG
                 tone = "bad" if level > WARNING else "warn" if level else ""
                 events.append(Event(at, kind, name, text, tone, sure=sure))
         for note in logs.notes(record, node, log):

@@ -26,7 +26,7 @@ PROMPT = 50 * MILLISECOND
 def line_times(
     record: RunRecord, node: str, lines: Sequence[str], received_ns: Sequence[int] = ()
 ) -> Iterator[tuple[int, bool]]:
-    """The run time of each line, and whether it is known. Times never go back.
+    """The run time of each line, and whether it is known.
 
     A line that has no time of arrival gets its own time, corrected for the node's clock. If that is
     missing too, it follows the line before it. A log without any time is at the end of the run.
@@ -44,8 +44,9 @@ def line_times(
     ] + [[] if stamp is None else next(corrected) for stamp in rest]
     last = next(filter(None, possible), [end_ns])[0]
     for times in possible:
-        last = max([last, *times[:1]])
-        yield last, len(times) == 1 and last - times[0] < SLACK_NS
+        # Lines keep their order, but one that names a distant time must not move all later ones.
+        last = times[0] if times and not 0 < last - times[0] < SLACK_NS else last
+        yield last, len(times) == 1
 
 
 def notes(record: RunRecord, node: str, log: NodeLog) -> Iterator[str]:

@@ -93,6 +93,17 @@ def test_repeats_and_warnings_have_their_own_kinds(tmp_path):
     assert kinds == [*["warnings"] * 3, "repeats", "warnings", "other log lines"]
 
 
+def test_a_line_at_the_violation_is_no_repeat(tmp_path):
+    run = with_logs(tmp_path, n1={21: "get 1\nget 2\nget 3", 22: "get 4", 23.344: "get 5"})
+    text = page(run).text
+    assert "get 5" in text and "get 4" not in text
+
+
+def test_a_quoted_time_does_not_move_later_lines():
+    run = replace(records.valid(), logs={"n1": "expires 00:05:00\n00:00:02 next"}, wall_ns=0)
+    assert (2, "00:00:02 next") in lines_of(run)
+
+
 def test_the_harness_notes_when_a_log_grows(tmp_path, monkeypatch):
     monkeypatch.setattr(process_watch, "LOG_POLL_S", 0)
 
