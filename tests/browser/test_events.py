@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect
 
+from harness.core.verdict import Moment
 from tests.browser.conftest import Open
 from tests.browser.test_report import WIDE, about, drag
 from tests.unit.reports import records
@@ -154,3 +155,14 @@ def test_a_run_that_did_not_start_shows_its_logs(open_report):
     opened.page.keyboard.type("z0/")
     expect(opened.page.locator(ROWS)).to_contain_text(["port taken"])
     assert opened.messages == []
+
+
+def test_a_step_inside_the_nodes_leads_to_its_time(open_report):
+    run, moments = records.two_leaders(), (Moment("n4", records.ms(22_410)),)
+    results = tuple(
+        replace(result, anomalies=tuple(replace(one, moments=moments) for one in result.anomalies))
+        for result in run.results
+    )
+    page = open_report(replace(run, results=results)).page
+    page.get_by_role("link", name="n4 became leader").click()
+    expect(page.locator(SELECTED)).to_contain_text("n4 is leader in term 4")
