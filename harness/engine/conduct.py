@@ -184,6 +184,7 @@ class Recording:
     Attributes:
         origin_ns: the start of the load on the monotonic clock, or None if there was no load.
         duration_ns: the time from the start of the load to the start of the tear-down.
+        searched_ns: the duration of a search, of whose timelines the run has only one.
         liveness: whether the cluster served again after all faults.
         error: the exception that ended the run early.
         interrupted: whether the user ended the run.
@@ -194,6 +195,7 @@ class Recording:
 
     origin_ns: int | None = None
     duration_ns: int = 0
+    searched_ns: int = field(default=0, kw_only=True)
     liveness: CheckResult | None = None
     error: BaseException | None = None
     interrupted: bool = False

@@ -264,7 +264,7 @@ def _judge(
     limits: Limits,
 ) -> RunRecord:
     """Runs the checks on the data in the run's folder, and adds their results to the record."""
-    observer(PhaseBegan(done.duration_ns, "check"))
+    observer(PhaseBegan(now_ns := done.searched_ns or done.duration_ns, "check"))
     record = load_run(folder.path)
     results: list[CheckResult] = []
     unexplained: dict[str, CheckResult] = {}
@@ -280,7 +280,7 @@ def _judge(
         result = result if result.verdict is Verdict.INVALID else proven
         result = result if record.noticed else unless_unfinished(result, done.results)
         results.append(result)
-        observer(Checked(done.duration_ns, result))
+        observer(Checked(now_ns, result))
 
     if done.origin_ns is not None:
         evidence = replace(

@@ -44,7 +44,7 @@ class Outline:
     ended_ns: int
     events: Sequence[Event]
     faults: Sequence[FaultRecord]
-    output: str
+    output: Sequence[tuple[int, str]]
     failure: CheckResult | None
     crash: CrashFinding | None = None
     data: bytes = b""
@@ -53,10 +53,9 @@ class Outline:
 
 def outline(last: Timeline) -> Outline:
     """The events of a timeline, with a fault for each end of the server."""
-    output = "".join(text for _, text in last.output)
     failure = last.failure.result if last.failure else None
     return Outline(
-        last.origin_ns, last.ended_ns or last.now(), last.events, last.faults, output, failure
+        last.origin_ns, last.ended_ns or last.now(), last.events, last.faults, last.output, failure
     )
 
 

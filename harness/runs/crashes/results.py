@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
+from itertools import accumulate
 
 from harness.core.crash_findings import CRASH_FILE, CRASH_STATES, DATA_FILE, START_FILE
 from harness.core.events import FaultChanged, LoadBegan, PhaseBegan
 from harness.core.files import replace_file
+from harness.core.node_logs import save_times
 from harness.core.run import RunRecord
 from harness.core.values import Value, freeze
 from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravity
@@ -39,7 +41,7 @@ def store(
 
     Each further finding becomes a run in ``findings/``, which ``judge`` checks.
     """
-    tally = runner.tally()
+    tally, done.searched_ns = runner.tally(), runner.ended_ns
     causes = sorted(tally.findings, key=lambda cause: _rank(cause, tally.findings[cause]))
     listed: list[dict[str, object]] = []
     for number, cause in enumerate(causes, 1):
@@ -71,7 +73,10 @@ def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording
     for event in (*timeline.events, *(FaultChanged(0, fault) for fault in timeline.faults)):
         folder(event)
     (home := folder.nodes / run.plan.nodes[0]).mkdir(exist_ok=True)
-    replace_file(home / LOG, timeline.output.encode())
+    parts = [text.encode() for _, text in timeline.output]
+    replace_file(home / LOG, b"".join(parts))
+    times = (timeline.origin_ns + at_ns for at_ns, _ in timeline.output)
+    save_times(home, dict(zip(accumulate(map(len, parts)), times, strict=True)))
     (home / "trace.jsonl").unlink(missing_ok=True)  # It mixes the lives of all cases.
     if timeline.crash:
         replace_file(folder.path / CRASH_FILE, to_json(timeline.crash, format=CRASH_FILE))

@@ -69,6 +69,7 @@ class Runner:
     search: Search | None = None
     settings: Settings | None = None
     script: str = ""
+    ended_ns: int = 0
     _others: dict[int, Tally] = field(default_factory=dict)
     _replayed: Outline | None = None
 
@@ -118,6 +119,7 @@ class Runner:
                 for task in tasks:
                     task.cancel()
                 journal.phase("tear-down")
+                self.ended_ns = journal.now()
 
     async def _set_up(self, server: Server) -> None:
         run, cluster, spec = self.run, server.cluster, self.run.plan.spec
