@@ -37,7 +37,8 @@ UNDO_LIMIT_S = 10.0
 FIRST_READ_S, READING_S, READ_KEYS = 4.0, 0.2, 4
 """After a power loss, how long writes wait for the first read, and for reads of the last keys."""
 
-NO_DATA = "no server has written to its data folder, so nothing could be lost"
+NO_DATA = "no_data"
+"""A figure of a power loss that found all data folders unused."""
 
 
 class KillFault(ServerFault):
@@ -132,7 +133,8 @@ class PowerFault(KillFault):
             return proof.plus(f"; {size} unsynced bytes lost", lost_bytes=size)
         losses = {node: await disks.last_loss(node) for node in context.cluster.nodes}
         if not any(it.was_used for it in losses.values()):
-            return Proof(False, NO_DATA, proof.figures)
+            words = "no server has written to its data folder, so nothing could be lost"
+            return Proof(False, words, {**proof.figures, NO_DATA: True})
         lost = [f"; {it} lost {losses[it].words}" for it in self.down if losses[it].words]
         return proof.plus("".join(lost) or "; nothing was lost", lost_bytes=size)
 

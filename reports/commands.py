@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.core.crash_findings import START_FILE
+from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL
 from harness.core.isolation import SERIALIZABLE
+from harness.core.operations import Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.plan import VM, Plan, RunSpec
 from harness.core.run import RunRecord
+from harness.core.steps import only_reads
+from harness.core.verdict import Verdict
 from harness.privacy.public import has_secret
 from harness.reports.words import clean, folder_command, path_words, run_command
-
-_NOT_A_MATTER_OF_TIME = "had no effect|meant for the leader|must return None|no write succeeded"
-"""A longer run would be inconclusive for these reasons again."""
-_WEAK_LEVEL = r"asked for (?!serializable)[\w ]+, which allows this|allows some races"
-"""These causes have no id."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +38,7 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
     For a run, the first command repeats it.
     """
     found = _offered(record)
-    plan, reasons = record.plan, record.ending.adequacy.reasons
+    plan = record.plan
     wanted = ["crash", "setting", "seeds", "more", "shrink", "again", "check"]
     if plan is not None and plan.shrunk_from:
         wanted = ["explain", "again"]
@@ -49,8 +47,8 @@ def commands_for(record: RunRecord, *, has_cause: bool) -> tuple[Command, ...]:
         wanted.insert(0, "explain")
     elif _needs_more_time(record):
         wanted.insert(0, "check")
-    elif reasons and all(re.search(_NOT_A_MATTER_OF_TIME, reason) for reason in reasons):
-        wanted.remove("more")
+    elif record.faults and not any(fault.proven or fault.is_too_late for fault in record.faults):
+        wanted.remove("more")  # In a longer run, the faults would have no effect either.
     best = next((it for it in wanted if it in found), None)
     return tuple(replace(it, is_next=name == best) for name, it in found.items())
 
@@ -113,14 +111,25 @@ def _offered(record: RunRecord) -> dict[str, Command]:
 
 def _with_other_setting(record: RunRecord, plan: Plan) -> Command | None:
     """A run without the setting that probably decided the outcome."""
-    spec, ending = plan.spec, record.ending
-    if ending.cause and re.search(_WEAK_LEVEL, " ".join(ending.cause.evidence)):
+    spec = plan.spec
+    if spec.isolation not in ("", SERIALIZABLE) and _level_allows(record, spec.isolation):
         command = run_command(replace(plan, spec=replace(spec, isolation=SERIALIZABLE)))
         return Command("Ask for serializable", command, "Shows if a stronger level prevents this.")
-    if spec.nemeses and re.search("too little: (no write succeeded|none of)", ending.sentence):
+    done = (call for call in record.history.operations if call.outcome is Outcome.OK)
+    is_unclear = spec.nemeses and record.ending.outcome is RunOutcome.INCONCLUSIVE
+    if is_unclear and all(only_reads(call.call) for call in done):
         command = run_command(replace(plan, spec=replace(spec, nemeses=(), from_all=())))
         return Command("Try it without faults", command, "Shows if the client works at all.")
     return None
+
+
+def _level_allows(record: RunRecord, level: str) -> bool:
+    """Whether the database kept its level, or concurrent calls broke an application's rules."""
+    broken = [result for result in record.results if result.anomalies]
+    if any(one.strength and one.strength.levels.get(level) is Verdict.VALID for one in broken):
+        return True
+    kinds = {anomaly.kind for result in broken for anomaly in result.anomalies}
+    return bool(kinds) and kinds <= {BROKEN_INVARIANT, UNLIKE_THE_MODEL} and not record.faults
 
 
 def _check_again(record: RunRecord, folder: Path) -> Command:

@@ -8,6 +8,7 @@ import json
 import math
 from collections.abc import Sequence
 
+from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
 from harness.core.operations import Operation
 from harness.core.units import MILLISECOND, SECOND
@@ -135,7 +136,7 @@ def _fault(fault: FaultRecord, level: int, end: int) -> dict[str, object]:
     head, more = split_words(fault.words)
     return {
         "id": clean(fault.id),
-        "name": clean(f"{fault.id} {fault.kind}"),
+        "name": clean(f"{fault.id} {fault_name(fault.kind)}"),
         "words": head,
         "who": more,
         "level": level,

@@ -15,6 +15,7 @@ from importlib.resources import files
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
+from harness.core.fault_names import fault_name
 from harness.core.findings import finding
 from harness.core.isolation import describe_level
 from harness.core.node_logs import ESCAPE
@@ -79,6 +80,7 @@ def _whole(report: Report, bug_report: str) -> str:
         kinds=[(name, kind in kinds, kind not in hidden) for kind, name in enumerate(KINDS)],
         nodes=sorted({event.node for event in merged} - {""}),
         log_notes=log_notes,
+        fault_name=fault_name,
         clock_words=clock_words(record),
         others=max(len(report.others), sum(map(_violations, record.results)) - 1),
         finding=finding,

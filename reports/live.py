@@ -21,6 +21,7 @@ from harness.core.events import (
     RunStarted,
     ViolationNoticed,
 )
+from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Verdict
@@ -138,7 +139,7 @@ def _recent(progress: Progress) -> list[FaultRecord]:
 
 
 def _fault(fault: FaultRecord, progress: Progress) -> Text:
-    head = shorten(f"{fault.id} {fault.kind} {split_words(fault.words)[0]}", 34)
+    head = shorten(f"{fault.id} {fault_name(fault.kind)} {split_words(fault.words)[0]}", 34)
     if fault.ended_ns is None:
         lasted = progress.at_ns - (fault.began_ns or progress.at_ns)
         return Text(f"{head}  {lasted / 1e9:.1f} s", style="bold yellow")

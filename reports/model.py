@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness.analysis.operation_context import circumstances, culprit_of, restarted_by
 from harness.core.causes import TITLES, Cause
+from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
@@ -187,13 +188,15 @@ def _needed_faults(record: RunRecord) -> tuple[str, ...]:
     """Names the faults that were needed to cause the violation. Empty if they are not known."""
     needed = [it for it in record.faults if it.id in record.ending.needed]
     plain = [it for it in needed if it.id in record.ending.plain_restarts]
-    names = joined(tuple(f"{it.kind} {it.id}" for it in needed if it not in plain), "or")
+    names = joined(
+        tuple(f"{fault_name(it.kind)} {it.id}" for it in needed if it not in plain), "or"
+    )
     found = [f"Without {names}, this does not happen."] if len(plain) < len(needed) else []
     for fault in plain:
         nodes = joined(restarted_by(record, fault), "and")
         found.append(
             f"Any restart of {nodes} is enough: this also happens with a plain kill in place of "
-            f"{fault.kind} {fault.id}, but not without a restart."
+            f"{fault_name(fault.kind)} {fault.id}, but not without a restart."
         )
     return tuple(map(clean, found))
 
@@ -305,7 +308,8 @@ def _left_out_of_all(optional: tuple[str, ...], record: RunRecord) -> list[str]:
     """Sentences about the nemeses of ``all`` that have tested nothing."""
     tried = {it.kind for it in record.faults if not it.is_too_late}
     in_vain = sorted(tried - {it.kind for it in record.faults if it.took_effect.holds})
-    found = [f"These nemeses had no effect: {', '.join(in_vain)}."] if in_vain else []
+    names = ", ".join(map(fault_name, in_vain))
+    found = [f"These nemeses had no effect: {names}."] if in_vain else []
     if late := ", ".join(it for it in optional if it not in tried):
         found.append(f"There was no time for {late}. Raise --time-limit, or name them.")
     return found

@@ -10,6 +10,7 @@ from decimal import Decimal
 from pathlib import Path
 
 from harness.core.events import JudgedSoFar
+from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
 from harness.core.findings import finding
 from harness.core.outcome import RunOutcome
@@ -249,7 +250,7 @@ def options_line(plan: Plan) -> str:
         f"seed {spec.seed}",
         spec.target,
         spec.workload_name,
-        ",".join(spec.asked_nemeses) or "no faults",
+        ",".join(map(fault_name, spec.asked_nemeses)) or "no faults",
         plan.runtime,
         counted(len(plan.nodes), "node"),
         counted(spec.concurrency, "client"),
@@ -270,7 +271,7 @@ def runtime_line(plan: Plan) -> str:
 def fault_words(fault: FaultRecord) -> str:
     """The kind and the description of a fault. A description may already name the kind."""
     is_named = fault.kind in split_words(fault.words)[0].split()
-    return fault.words if is_named else f"{fault.kind} {fault.words}".rstrip()
+    return fault.words if is_named else f"{fault_name(fault.kind)} {fault.words}".rstrip()
 
 
 def split_words(words: str) -> tuple[str, str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from harness.checker.anomalies.losses import KINDS
@@ -67,9 +66,8 @@ def _of_transactions(name: str, result: CheckResult, anomaly: Anomaly) -> str:
         did = "lost data"
     elif (asked := result.figures.get("asked", result.checker)) != result.checker:
         did = f"at {level_words(str(asked))} did not keep the level {level}"
-    meaning, noun = kind.explanation.rstrip("."), str(kind).replace(" against", "s? against")
-    count = re.search(rf"(at least )?[\d,]+ {noun}s?\b(?! against)", result.reason)
-    return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({count[0] if count else kind})."
+    meaning = kind.explanation.rstrip(".")
+    return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({kind})."
 
 
 def _looked_for_losses(history: History) -> bool:

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
+from harness.core.fault_names import fault_name
 from harness.core.plan import RunSpec
 from harness.core.traits import NemesisTraits
 from harness.nemesis.selectors import minority
@@ -43,7 +44,7 @@ def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
     used, names = dict(map(variant_of, spec.nemeses)), defaultdict[str, list[str]](list)
     for name in plugins.found("nemeses"):
         if name not in used and (why := why_left_out(name, spec, system)):
-            names[why].append(name)
+            names[why].append(fault_name(name))
     if "disk" in spec.optional and minority(len(spec.node_names)):
         names["if the system promises to survive it, pass --nemesis all,disk"] = ["damaged data"]
     for why, some in names.items():

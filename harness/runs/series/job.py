@@ -239,7 +239,8 @@ class SuiteJob(Job):
         successful = [op.call for op in record.history.operations if op.outcome is Outcome.OK]
         only_read = all(map(only_reads, successful))
         tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
-        tried = replace(tried, diskless=NO_DATA in (one.took_effect.words for one in record.faults))
+        diskless = any(NO_DATA in fault.took_effect.figures for fault in record.faults)
+        tried = replace(tried, diskless=diskless)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             tried = replace(tried, points=visits_of(record.faults, record.results))
         if tried.exit_code is ExitCode.VALID:

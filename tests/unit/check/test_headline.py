@@ -79,4 +79,4 @@ def test_an_isolation_anomaly_is_explained(asked: str, words: str) -> None:
     reason = "kept read committed; 2 read skews and 1,200 lost updates"
     result = CheckResult("serializable", Verdict.INVALID, reason, anomalies, {"asked": asked})
     meaning = "two transactions read the same version of a key, and both changed it"
-    assert headline("x", [result], History(())) == f"{words}: {meaning} (1,200 lost updates)."
+    assert headline("x", [result], History(())) == f"{words}: {meaning} (lost update)."

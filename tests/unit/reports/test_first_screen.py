@@ -11,6 +11,8 @@ from html import unescape
 import pytest
 
 from harness.core.explanation import Estimate, Explanation
+from harness.core.faults import Proof
+from harness.core.operations import History
 from harness.core.run import RunRecord
 from harness.core.settings import Settings
 from harness.reports import build, final, html, issue, json_line, junit, lanes, overview
@@ -105,13 +107,14 @@ def test_the_first_screen_has_the_one_command_that_helps_most():
 
 
 def test_the_next_step_fits_the_reason_of_an_inconclusive_run():
-    def after(reason: str) -> str:
-        return next_step(replace(run, ending=with_doubt(run.ending, reason)))
+    def after(**changes) -> str:
+        return next_step(replace(run, ending=with_doubt(run.ending, "too little"), **changes))
 
     run = records.valid()
-    assert "--time-limit 120" in after("only 3 writes succeeded, fewer than 10")
-    assert "--nemesis none" in after("no write succeeded (9 × refused)")
-    assert "--time-limit" not in after("P1 partition (n1 | n2) had no effect: no packets")
+    assert "--time-limit 120" in after()
+    assert "--nemesis none" in after(history=History(()))
+    in_vain = replace(run.faults[0], bit=Proof(False, "no packets"))
+    assert "--time-limit" not in after(faults=(in_vain,))
 
 
 def test_the_next_step_after_a_weak_isolation_level_is_a_stronger_one():
