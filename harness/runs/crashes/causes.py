@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.agent.disk.points import pattern_of
 from harness.core.crash_states import CUT_WRITE, KILL, NAMES, UNSYNCED
 from harness.core.findings import finding
+from harness.core.verdict import CheckResult, gravity
 from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.timeline import END, Timeline
 
@@ -17,6 +18,12 @@ def place(kind: str, pattern: str) -> str:
     if kind == NAMES and pattern:
         return "the data folder" if pattern == "." else f"the folder {pattern}"
     return pattern or "several files"
+
+
+def severity(failure: CheckResult | None) -> tuple[bool, int]:
+    """The sort key of a failure. Wrong data comes before a server that does not serve."""
+    kinds = (gravity(anomaly.kind) for anomaly in (failure.anomalies if failure else ()))
+    return not failure or failure.checker == LIVENESS, min(kinds, default=0)
 
 
 def signature(last: Timeline) -> object:

@@ -13,11 +13,11 @@ from harness.core.files import replace_file
 from harness.core.node_logs import save_times
 from harness.core.run import RunRecord
 from harness.core.values import Value, freeze
-from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict, gravity
+from harness.core.verdict import REMARK, UNJUDGED, CheckResult, Verdict
 from harness.engine import Recording
 from harness.engine.recovery import LIVENESS
 from harness.reports.words import counted
-from harness.runs.crashes.causes import UNFINISHED
+from harness.runs.crashes.causes import UNFINISHED, severity
 from harness.runs.crashes.description import Outline
 from harness.runs.crashes.runner import Runner
 from harness.runs.crashes.search import Tally
@@ -61,9 +61,8 @@ def store(
     done.crashes = _summary(tally, freeze(listed), is_named="nemeses" in runner.run.plan.spec.given)
 
 
-def _rank(cause: str, finding: Outline) -> tuple[bool, int]:
-    anomalies = finding.failure.anomalies if finding.failure else ()
-    return cause == UNFINISHED, min((gravity(anomaly.kind) for anomaly in anomalies), default=0)
+def _rank(cause: str, finding: Outline) -> tuple[int, ...]:
+    return cause == UNFINISHED, *severity(finding.failure)
 
 
 def _write(runner: Runner, timeline: Outline, folder: RunFolder, done: Recording) -> None:

@@ -9,10 +9,10 @@ from itertools import groupby
 
 from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
 from harness.core.rng import derive
-from harness.core.verdict import Verdict
+from harness.core.verdict import CheckResult, Verdict
 from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.cases import LONG_LIFE, Case, Group, Queue, after_crash, with_errors
-from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, cause_of, signature
+from harness.runs.crashes.causes import NEVER_SYNCS, UNFINISHED, cause_of, severity, signature
 from harness.runs.crashes.description import Outline, described, outline
 from harness.runs.crashes.lives import Server
 from harness.runs.crashes.timeline import END, FIRST_START, READ, START, Life, Timeline
@@ -56,7 +56,16 @@ class Tally:
         self.points.update(other.points)
         self.failed.update(other.failed)
         for cause, finding in other.findings.items():
-            self.findings.setdefault(cause, finding)
+            self.keep(cause, finding)
+
+    def is_new(self, cause: str, failure: CheckResult | None) -> bool:
+        """A more severe failure replaces a finding, so that a failed start cannot hide a loss."""
+        known = self.findings.get(cause)
+        return not known or severity(failure) < severity(known.failure)
+
+    def keep(self, cause: str, finding: Outline) -> None:
+        if self.is_new(cause, finding.failure):
+            self.findings[cause] = finding
 
 
 class Search:
@@ -193,7 +202,8 @@ class Search:
             # The disk keeps only the logs of the latest case, and a failure may not repeat.
             proven = (last, await self._describe(last)) if last.failure.is_certain else None
             mildest, last = await self._mildest(case, last)
-            if (cause := cause_of(last, syncs=self._syncs)) not in self.tally.findings:
+            assert last.failure
+            if self.tally.is_new(cause := cause_of(last, syncs=self._syncs), last.failure.result):
                 last = await self._try(mildest, patient=True)
                 if not _is_violation(last) and not proven:
                     last = await self._try(case, patient=True)
@@ -249,7 +259,7 @@ class Search:
 
     def _keep(self, last: Timeline, finding: Outline) -> str:
         """Keeps a finding, and steers around its cause, so that it hides no other one."""
-        self.tally.findings.setdefault(cause := cause_of(last, syncs=self._syncs), finding)
+        self.tally.keep(cause := cause_of(last, syncs=self._syncs), finding)
         missing = sum(bool(known.unsynced) for known in self.tally.findings.values())
         self.tally.only_kills |= cause == NEVER_SYNCS or missing >= MOST_MISSING_SYNCS
         self.server.spared = {*self.server.spared, *finding.unsynced}

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from harness.core.crash_states import CrashState
 from harness.core.operations import FIRST_FINAL, Completion, Outcome
 from harness.core.plan import RunSpec
-from harness.core.verdict import Verdict
+from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.runs.crashes.description import Outline
 from harness.runs.crashes.results import _summary
 from harness.runs.crashes.search import Tally
 from harness.runs.crashes.timeline import Life, Timeline
@@ -34,7 +35,7 @@ async def record(workload, rng):
 
     def make(process, call):
         index = timeline.invoke(process, "n1", call)
-        answer = {"poll": ((index, index),), "watch": ((index, index),), "acquire": index}
+        answer = dict.fromkeys(("poll", "watch"), ((index, index),)) | {"acquire": index}
         done = Completion(Outcome.OK, answer.get(call.f))
         timeline.complete(index, done := done if rng.random() < 0.8 else Completion(Outcome.INFO))
         workload.ended(call, done)
@@ -62,6 +63,18 @@ def test_a_workload_continues_after_a_timeline(name, seed):
 def test_a_workload_with_other_calls_is_noticed():
     timeline = asyncio.run(record(new_workload("register", 1), Random(1)))
     assert not timeline.advance(new_workload("register", 2))
+
+
+def test_a_failed_start_hides_no_loss_with_the_same_cause():
+    def outline(checker, kind):
+        failure = CheckResult(checker, Verdict.INVALID, "", (Anomaly(kind, ""),))
+        return Outline(0, 0, (), (), (), failure)
+
+    start, loss = outline("liveness", "does not start again"), outline("set", "lost element")
+    for first, second in (start, loss), (loss, start):
+        tally = Tally(findings={"a kill": first})
+        tally.add(Tally(findings={"a kill": second}))
+        assert tally.findings == {"a kill": loss}
 
 
 @pytest.mark.parametrize(
