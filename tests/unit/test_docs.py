@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import re
+import tomllib
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from markdown.extensions.toc import slugify
 from mkdocs.commands.build import build
 from mkdocs.config import load_config
 
+from harness import __version__
 from harness.cli import cli
 from harness.core.operations import Call, Complete, Completion, Invoke, Outcome
 from harness.histories.jsonl import Header, HistoryWriter
@@ -27,6 +29,12 @@ from tests.doc_pages import BLOCK, PAGES, ROOT, blocks
 
 def test_the_reference_of_options_is_up_to_date() -> None:
     assert PAGES["options.md"].read_text() == option_reference.page() + "\n", "Run `make docs`."
+
+
+def test_the_package_and_the_docs_name_the_same_version() -> None:
+    assert tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"] == __version__
+    assert re.findall(r"(?m)^## (\d.*)", PAGES["CHANGELOG.md"].read_text())[0] == __version__
+    assert f"describes {__version__}." in PAGES["compatibility.md"].read_text()
 
 
 def test_the_example_that_checks_a_history_works(
