@@ -18,7 +18,7 @@ INTRODUCTION = """\
 
 In [`harness.toml`](your-system.md#harnesstoml), an option of `harness run` is a key of the table \
 `[run]`, without the leading dashes. “Key:” marks the exceptions. `--seeds`, \
-`--trials`, `--tries` and `--test-count` are spellings of one option.
+`--trials` and `--tries` are older names of `--test-count`.
 
 For tab completion, add `eval "$(_HARNESS_COMPLETE=bash_source harness)"` to `~/.bashrc`. Other \
 shells use `zsh_source` or `fish_source`."""
@@ -62,7 +62,8 @@ def item(option: click.Option, context: click.Context) -> str:
         words += f" One of {', '.join(f'`{it}`' for it in option.type.choices)}."
     if default := re.search(r"\[default: ([^;\]]+)", record[1]):
         words += f" Default: `{default[1]}`."
-    return f"- `{option.opts[0]}`: {words}"
+    flag = "--test-count" if "--test-count" in option.opts else option.opts[0]
+    return f"- `{flag}`: {words}"
 
 
 def sections() -> Iterator[str]:

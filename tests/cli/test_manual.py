@@ -45,7 +45,8 @@ def test_with_netns_the_commands_of_the_readme_work_in_a_fresh_clone(tmp_path: P
     found = BLOCK.findall((tmp_path / "README.md").read_text())
     script = "".join(code for language, code in found if language == "sh")
     failed, verdicts, output = in_a_new_shell(script, tmp_path)
-    assert (failed, verdicts) == (["1: harness run"], ["PASSED", "BROKEN", "PASSED"]), output
+    assert failed == ["1: harness run"], output
+    assert verdicts == ["PASSED", "BROKEN", "PASSED", "PASSED", "PASSED"], output
     assert "store lost data" in output
 
 
