@@ -80,14 +80,18 @@ def systems() -> Iterator[System]:
 
 
 def table(title: str, rows: Mapping[str, tuple[bool, ...]]) -> Iterator[str]:
-    """Rows with the same cells are joined."""
+    """Rows and columns with the same cells are joined."""
     joined = defaultdict(list)
     for name, cells in rows.items():
         joined[cells].append(f"`{name}`")
-    yield f"| {title} | {' | '.join(WAYS)} |"
-    yield "|---" * (len(WAYS) + 1) + "|"
+    columns = defaultdict(list)
+    for index, way in enumerate(WAYS):
+        columns[tuple(cells[index] for cells in joined)].append(way)
+    shown = [list(WAYS).index(ways[0]) for ways in columns.values()]
+    yield f"| {title} | {' | '.join(', '.join(ways) for ways in columns.values())} |"
+    yield "|---" * (len(columns) + 1) + "|"
     for cells in sorted(joined, key=sum, reverse=True):
-        marks = " | ".join("yes" if it else "no" for it in cells)
+        marks = " | ".join("yes" if cells[index] else "no" for index in shown)
         yield f"| {', '.join(joined[cells])} | {marks} |"
 
 
@@ -117,7 +121,7 @@ def page() -> str:
         *table("nemesis", faults),
         "\n## Checks\n\nThese are the checks of the workload `register`. Other "
         "[workloads](workloads.md) have their own checks of the history, which work wherever the "
-        "client has their operations. Every run with `--sql` has the checks of “URL only”. "
+        "client has their operations. Every run with `--sql` also has `critical-errors`. "
         "A `--server` also gets the checks of Raft if it writes [traces](trace-format.md).\n",
         *table("check", {name: tuple(name in it for it in used) for some in used for name in some}),
     ]
