@@ -230,7 +230,9 @@ def _leaders_in_partitions(record: RunRecord) -> Iterator[_Discarded]:
             after = [it for it in leading if it.node != old.node and start < it.start < end]
             new = max(after, key=lambda it: it.end, default=None)
             if new is None or new.end >= old.end:
-                yield _Discarded(fault, old.node, start, old.end, new.node if new else None)
+                # The last rival may have been elected only after this partition.
+                rival = min(after, key=lambda span: span.start).node if after else None
+                yield _Discarded(fault, old.node, start, old.end, rival)
             else:
                 yield _Discarded(fault, new.node, new.start, new.end, old.node)
 

@@ -512,3 +512,10 @@ def test_the_wording_of_causes() -> None:
         dirty_read(),
     ]
     golden.check("causes.txt", "".join(f"{reported(*it)}\n" for it in runs))
+
+
+def test_the_other_leader_is_the_one_during_the_partition() -> None:
+    leaders = ("n2", 0, 40_000), ("n4", 23_000, 38_000), ("n5", 39_000, 60_000)
+    roles = tuple(RoleSpan(node, "leader", 0, ms(start), ms(end)) for node, start, end in leaders)
+    words = reported(replace(losing("n2", 23_000, 24_000, 27_000), roles=roles), LOST)
+    assert ("n4" in words, "n5" in words) == (True, False)
