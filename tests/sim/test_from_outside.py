@@ -176,7 +176,7 @@ def test_the_options_of_a_plan_give_the_same_plan():
 def test_each_nemesis_that_is_left_out_is_named_with_its_reason():
     notes = prepared(nemesis="all", nodes=2).plan.notes
     (few,) = (it for it in notes if it.endswith("use at least 3 nodes"))
-    assert "survivors" in few and "membership" in few and "partition" not in " ".join(notes)
+    assert "minimal-quorum" in few and "membership" in few and "partition" not in " ".join(notes)
     assert len(prepared(nemesis="kill").plan.notes) == 1
 
 

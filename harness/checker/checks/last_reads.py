@@ -76,7 +76,12 @@ class RecordedIsolationCheck:
                 verdict=Verdict.INVALID,
                 reason=f"held to {level_words(self.name)}; {result.strength.sentence}; {count}",
                 anomalies=(shown,),
-                figures={**result.figures, shown.kind: len(lost), "violations": len(lost)},
+                figures={
+                    **result.figures,
+                    shown.kind: len(lost),
+                    "violations": len(lost),
+                    "found": count,
+                },
                 limit=None,
                 strength=replace(result.strength, anomaly=None),
             )

@@ -66,8 +66,8 @@ def _of_transactions(name: str, result: CheckResult, anomaly: Anomaly) -> str:
         did = "lost data"
     elif (asked := result.figures.get("asked", result.checker)) != result.checker:
         did = f"at {level_words(str(asked))} did not keep the level {level}"
-    meaning = kind.explanation.rstrip(".")
-    return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({kind})."
+    meaning, counts = kind.explanation.rstrip("."), result.figures.get("found", kind)
+    return f"{name} {did}: {meaning[:1].lower()}{meaning[1:]} ({counts})."
 
 
 def _looked_for_losses(history: History) -> bool:

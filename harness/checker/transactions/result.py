@@ -70,6 +70,7 @@ def result_of(
         "left_out": analysis.left_out,
         "reads_of_writes": analysis.reads_of_writes,
         **({"asked": asked} if asked else {}),
+        **({"found": count_words(analysis, breaking)} if breaking else {}),
         **others,
         **extras.figures(),
         "violations": breaking.total(),
