@@ -10,6 +10,7 @@ from typing import Any
 from harness.core.faults import FaultStep
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
 from harness.core.operations import Call
+from harness.core.services import Service
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 REFERENCE = "raft"
@@ -240,6 +241,8 @@ class RunSpec:
     )
     names: tuple[str, ...] = ()
     """The nodes' names, if they are not ``n1 … nN``."""
+    services: tuple[Service, ...] = field(default=(), kw_only=True, repr=False)
+    """Each node is in one of them. Empty if all nodes are alike."""
     concurrency: int = _field(10, "--concurrency", "The number of clients.", least=1, most=500)
     client_processes: int = _named(
         0,

@@ -82,6 +82,8 @@ class NemesisTraits(_Traits):
     """Whether its faults share a period with others only if the load is too short."""
     needs_traffic = False
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
+    sees_all_services = False
+    """Whether its faults get the whole cluster, and obey :attr:`FaultContext.aim` themselves."""
 
     def unfit_variant(self, target: Target, variant: str | None) -> str | None:
         """Why a variant does not work with a target. None if it works."""

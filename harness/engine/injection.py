@@ -31,6 +31,7 @@ from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
+from harness.core.services import Service
 from harness.core.tasks import shielded
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
@@ -85,6 +86,7 @@ class Injector:
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
     _left_out: int = 0
+    _services: tuple[Service, ...] = ()
     _in_force: set[str] = field(default_factory=set)
     _extra: ExtraCalls = field(init=False)
     _seen: Observations = field(init=False)
@@ -136,6 +138,7 @@ class Injector:
         )
         self._seen.points.visits.update(self.visits)
         if spec is not None:
+            self._services = spec.services
             self._time.recovery_ns = spec.recovery_timeout_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.
@@ -230,6 +233,7 @@ class Injector:
             self._extra.burst,
             log,
             self._seen,
+            self._services,
         )
         record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, {}, _NOT_YET, _NOT_YET)
         self._in_force.add(step.id)

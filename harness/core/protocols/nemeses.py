@@ -15,6 +15,7 @@ from harness.core.faults import FaultSpec, FaultStep, Proof
 from harness.core.observations import Observations
 from harness.core.protocols.targets import HasLeader, NodeStatus, Target
 from harness.core.reference_counts import ReferenceCounts
+from harness.core.services import Service
 from harness.core.values import Value
 
 
@@ -37,6 +38,10 @@ class FaultContext:
     """Records what the fault does. Kills, pauses, cuts and disk faults of ``cluster`` go here."""
     seen: Observations = field(default_factory=Observations)
     """What the run has seen of the system, such as acknowledged writes and failover times."""
+    services: tuple[Service, ...] = ()
+    """All services of the system. Empty if all nodes are alike."""
+    aim: tuple[tuple[str, ...], ...] = ()
+    """The nodes of each name in the fault's aim: one group for ``@db``, two for ``@api/db``."""
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""
