@@ -28,6 +28,7 @@ class Store:
     def __init__(self, node):
         self.folder = pathlib.Path(OUTSIDE if DEFECT == "outside" else node.data)
         self.load()
+        self.sync_folder()  # After a kill, reads could otherwise see a name that is not durable.
 
     def load(self):
         file = self.folder / "sets"
@@ -56,6 +57,9 @@ class Store:
             if DEFECT not in ("no sync", "scratch"):
                 os.fsync(file)
         path.rename(self.folder / "sets")
+        self.sync_folder()
+
+    def sync_folder(self):
         if DEFECT not in ("no sync", "no sync of the folder"):
             os.fsync(os.open(self.folder, os.O_RDONLY))
 """
