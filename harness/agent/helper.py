@@ -58,13 +58,15 @@ class Helper:
         )
         theirs.close()
 
-    def ask(self, request: object) -> Any:
-        """Sends a request and returns the answer.
+    def ask(self, request: object, descriptors: Sequence[int] = ()) -> Any:
+        """Sends a request and returns the answer. The helper gets copies of ``descriptors``.
 
         Raises:
             ToolFailed: the process has died, or it did not answer in time.
         """
         try:
+            if descriptors:
+                socket.send_fds(self._socket, [b" "], descriptors)
             self._socket.sendall(json.dumps(request).encode() + b"\n")
             data = bytearray()
             while not data.endswith(b"\n"):
@@ -116,6 +118,7 @@ def serve(
     answer: Callable[[Any], object],
     sources: Mapping[int, Action],
     timers: Timers,
+    keep: Callable[[list[int]], None] = lambda _: None,
 ) -> None:
     """Runs the event loop of a helper process until the agent closes the connection.
 
@@ -124,6 +127,7 @@ def serve(
         answer: handles a request of the agent and returns the answer.
         sources: other file descriptors, with the function to call when one is readable.
         timers: actions that the loop runs when they are due.
+        keep: gets the file descriptors of the next request.
     """
     linux.die_with_parent()
     with socket.socket(fileno=descriptor) as agent:
@@ -137,7 +141,8 @@ def serve(
                 if number != descriptor:
                     sources[number]()
             if descriptor in ready:
-                part = agent.recv(_RECEIVE)
+                part, descriptors, _, _ = socket.recv_fds(agent, _RECEIVE, 8)
+                keep(descriptors)
                 if not part:
                     return
                 received += part

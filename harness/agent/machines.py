@@ -43,6 +43,7 @@ class Behaviour:
             false.
         answers, answer_share, ports: on a link from :data:`CLIENTS`, what happens to which share of
             the answers from these ports (:mod:`harness.agent.network.answers`).
+        calls: whether the packets are read (:mod:`harness.agent.network.calls`).
     """
 
     delay_ns: int = 0
@@ -57,6 +58,7 @@ class Behaviour:
     answers: str = ""
     answer_share: float = 0.0
     ports: Collection[int] = ()
+    calls: bool = False
 
 
 @dataclass(frozen=True)

@@ -337,6 +337,10 @@ class Agent:
         """Forwards the oldest packets that wait because of ``holds``."""
         self._link_controls().shaper.release(self._link(*link), packets)
 
+    def _do_trap(self, services: dict[str, str], traps: dict[str, object]) -> Answer:
+        """Sets the traps for calls. Returns the calls that were ``seen`` and ``caught``."""
+        return self._link_controls().shaper.trap(services, traps)
+
     def _do_shaped(self) -> Answer:
         """Returns the counts since ``firewall``: ``links`` [[from, to, counts], …]."""
         counts = self._link_controls().shaper.counts()

@@ -28,7 +28,7 @@ NAMES = {
 """The names that differ from their ids."""
 
 GROUPS = {
-    "Processes and clocks": "kill pause restart clock resources",
+    "Processes and clocks": "kill pause restart calls clock resources",
     "Network": "partition slow rate loss duplicate reorder corrupt late answers",
     "Durability": "power crash disk unsynced unreplicated",
     "Operators' actions": "membership transfer snapshot upgrade action",

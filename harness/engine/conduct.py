@@ -17,6 +17,7 @@ from typing import Protocol
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import services
 from harness.core import findings
+from harness.core.calls import CALLS, TrapsCalls
 from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections, ServerSpec
 from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure, HarnessError
@@ -339,6 +340,8 @@ async def provisioned(
         in_control(cluster),
         releasing(cluster, target),
     ):
+        if CALLS in _capabilities(run) and isinstance(cluster.network, TrapsCalls):
+            await cluster.network.follow_calls(cluster.nodes)
         yield cluster
 
 

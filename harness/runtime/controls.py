@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from harness.agent.network.tcp_proxy import Streams
+from harness.core.calls import CALLS, Catch, Seen, Trap
 from harness.core.cluster import (
     CLIENTS,
     ClockControl,
@@ -97,6 +98,7 @@ def _combined(behaviours: Sequence[LinkBehaviour]) -> LinkBehaviour:
         holds=any(it.holds for it in behaviours),
         answers=max(it.answers for it in behaviours),
         answer_share=max(it.answer_share for it in behaviours),
+        calls=any(behaviour.calls for behaviour in behaviours),
     )
 
 
@@ -158,7 +160,7 @@ class Network(Paths):
     """Controls the links between nodes by requests to the agent.
 
     Implements :class:`~harness.core.cluster.NetworkControl`,
-    :class:`~harness.core.cluster.SeesConnections`,
+    :class:`~harness.core.cluster.SeesConnections`, :class:`~harness.core.calls.TrapsCalls`,
     :class:`~harness.core.cluster.CountsTraffic` and :class:`~harness.core.cluster.HoldsPackets`.
     """
 
@@ -212,6 +214,18 @@ class Network(Paths):
             total = sorted(self._faults.shape(owner, links).items())
             fields = [[*link, _for_agent(behaviour)] for link, behaviour in total]
             await self._agent.request("shape", links=fields)
+
+    async def follow_calls(self, nodes: Sequence[str]) -> None:
+        links = itertools.permutations(nodes, 2)
+        await self.shape(CALLS, dict.fromkeys(links, LinkBehaviour(calls=True)))
+
+    async def trap(
+        self, services: Mapping[str, str], traps: Mapping[str, Trap]
+    ) -> tuple[list[Seen], dict[str, Catch]]:
+        fields = {name: asdict(trap) for name, trap in traps.items()}
+        answer = await self._agent.request("trap", services=services, traps=fields)
+        caught = {name: Catch(**catch) for name, catch in answer["caught"].items()}
+        return [Seen(*call) for call in answer["seen"]], caught
 
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         await self._agent.request("let_go", link=link, packets=packets)
@@ -491,7 +505,7 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
             return None
         case "partition" | "reject":
             tools: tuple[str, ...] = ("nft", "iptables")
-        case _ if capability in SHAPING:
+        case _ if capability in SHAPING or capability == CALLS:
             tools = ("nfqueue",)
         case "cpu" | "memory":
             tools = ("limits",)

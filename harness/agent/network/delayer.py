@@ -1,15 +1,17 @@
 """The helper process that delays, drops, changes and holds packets, and counts them.
 
-The agent sends requests as JSON. There are four kinds:
+The agent sends requests as JSON. There are these kinds:
 
 - An object maps the addresses of all senders to their names.
 - A list with one object for each receiving node sets the behaviour of all links. The object maps a
   sender's name to the non-default fields of a :class:`Behaviour`.
 - A list of three items releases packets that a link holds: the index of the receiving node, the
   name of the sender, and the number of packets. Null as the number means all packets.
+- A number is the index of a node whose new sockets come with the request.
+- ``["calls", services, traps]`` goes to :meth:`Calls.obey`, and gets its answer.
 - Null changes nothing. It only asks for the counts.
 
-The answer is always a list with one object for each receiving node. The object maps a sender's
+Each other answer is a list with one object for each receiving node. The object maps a sender's
 name to counts: how many packets were ``delayed``, ``lost``, ``duplicated``, ``reordered``,
 ``corrupted``, ``limited`` by the rate, ``held`` and ``released``. ``waited_ns`` is the total time
 for which the released packets were held. The counts of the clients are about the answers to them.
@@ -31,6 +33,7 @@ from typing import Any
 from harness.agent.helper import Action, Timers, serve
 from harness.agent.machines import CLIENTS, Behaviour
 from harness.agent.network.answers import Answers
+from harness.agent.network.calls import Calls
 from harness.agent.network.nfqueue import Packet, addresses, packets, verdict
 from harness.agent.network.packet_corruption import with_checksum, with_flipped_bit
 
@@ -176,18 +179,25 @@ class _NodeQueue(IncomingLinks):
     sockets in the node, which send the duplicates for IPv4 and IPv6.
     """
 
-    def __init__(self, queue: int, raw4: int, raw6: int, timers: Timers) -> None:
+    def __init__(self, queue: int, raw4: int, raw6: int, timers: Timers, calls: Calls) -> None:
         super().__init__()
         self._queue = socket.socket(fileno=queue)
         self._raw4, self._raw6 = socket.socket(fileno=raw4), socket.socket(fileno=raw6)
         for each in (self._queue, self._raw4, self._raw6):
             each.setblocking(False)
-        self._timers = timers
+        self._timers, self._calls = timers, calls
         self._answers = Answers(self._send_verdict, timers, random.random)
 
     def set_behaviours(self, behaviours: Mapping[str, Behaviour], now_ns: int) -> None:
         super().set_behaviours(behaviours, now_ns)
         self._answers.obey(behaviours.get(CLIENTS, Behaviour()))
+
+    def close(self) -> int:
+        """Closes the sockets. Returns the descriptor that the queue had."""
+        descriptor = self._queue.fileno()
+        for each in (self._queue, self._raw4, self._raw6):
+            each.close()
+        return descriptor
 
     def receive(self) -> None:
         """Handles the packets that have arrived in the queue."""
@@ -199,13 +209,17 @@ class _NodeQueue(IncomingLinks):
                     self._handle(packet, now)
 
     def _handle(self, packet: Packet, now_ns: int) -> None:
-        if self.senders.get(addresses(packet.family, packet.payload)[1]) == CLIENTS:
+        to = self.senders.get(addresses(packet.family, packet.payload)[1], "")
+        if to == CLIENTS:
             self._answers.handle(packet, now_ns, self.counts[CLIENTS])
             return
         source = self.senders.get(packet.source, "")
         fate = self.decide(source, len(packet.payload), now_ns)
         if fate.delay_ns is None:
             self._send_verdict(verdict(packet, accept=False))
+            return
+        is_read = source in self._behaviours and self._behaviours[source].calls
+        if is_read and self._calls.holds(packet, source, to, self._send_verdict, now_ns):
             return
         changed = with_flipped_bit(packet, random.random) if fate.corrupt else None
         message = verdict(packet, accept=True, payload=changed)
@@ -243,8 +257,19 @@ def main(descriptors: Sequence[int]) -> None:
     packet queue and its two raw sockets.
     """
     agent, *others = descriptors
-    timers = Timers()
+    timers, calls, passed = Timers(), Calls(), list[int]()
     triples = zip(others[::3], others[1::3], others[2::3])
-    nodes = {it[0]: _NodeQueue(*it, timers) for it in triples}
-    receive = {queue: node.receive for queue, node in nodes.items()}
-    serve(agent, partial(answer, tuple(nodes.values())), receive, timers)
+    nodes = [_NodeQueue(*sockets, timers, calls) for sockets in triples]
+    receive = {queue: node.receive for queue, node in zip(others[::3], nodes)}
+
+    def handle(request: Any) -> object:
+        if isinstance(request, list) and request[:1] == ["calls"]:
+            return calls.obey(*request[1:])
+        if isinstance(request, int):
+            old, (queue, raw4, raw6) = nodes[request], passed[-3:]
+            new = nodes[request] = _NodeQueue(queue, raw4, raw6, timers, calls)
+            del receive[old.close()]
+            new.counts, receive[queue], request = old.counts, new.receive, None
+        return answer(nodes, request)
+
+    serve(agent, handle, receive, timers, passed.extend)

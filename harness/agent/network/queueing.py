@@ -16,10 +16,11 @@ from __future__ import annotations
 
 import socket
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 from harness.agent import linux
 from harness.agent.helper import Helper
@@ -125,6 +126,12 @@ class Shaper:
             index = list(self._machines).index(link[1])
             self._ask([index, link[0], packets])
 
+    def trap(self, services: Mapping[str, str], traps: Mapping[str, object]) -> dict[str, Any]:
+        """See :meth:`harness.agent.network.calls.Calls.obey`."""
+        if self._helper is None:
+            raise ToolFailed("the helper that reads calls does not run")
+        return dict(self._helper.ask(["calls", services, traps]))
+
     def counts(self) -> Counts:
         """How many packets of each link were delayed, lost and so on until now.
 
@@ -144,12 +151,12 @@ class Shaper:
         now, before, none = self._counts, self._earlier_counts, Counter[str]()
         return {link: now.get(link, none) + before.get(link, none) for link in {*now, *before}}
 
-    def _ask(self, request: object) -> None:
+    def _ask(self, request: object, sockets: Sequence[int] = ()) -> None:
         """Sends a request to the helper and stores the counts from its answer."""
         if self._helper is None:
             self._helper = self._start()
         try:
-            answer = self._helper.ask(request)
+            answer = self._helper.ask(request, sockets)
         except ToolFailed:
             self._end()
             raise
@@ -171,13 +178,16 @@ class Shaper:
     def reattach(self, machine: Machine) -> None:
         """Shapes packets again after a container was restarted with a new network namespace.
 
-        Creates the firewall rules in the new namespace. Ends the helper process, because it has no
-        packet queue in the new namespace. The next request starts a new helper, which has a queue
-        in every node.
+        Creates the firewall rules in that namespace. The helper gets a queue there, and keeps the
+        packets that it holds for other nodes. If that fails, the next request starts a new one.
         """
         if self._helper is not None:
             self.counts()
-            self._end()
+            try:
+                with _sockets([machine]) as sockets:
+                    self._ask([*self._machines].index(machine.node), sockets)
+            except (OSError, ValueError):  # The namespace is the same, or the node is new.
+                self._end()
         self._machines[machine.node], self._written = machine, None
         if self._rules is not None:
             self._rules.reattach(machine)
@@ -210,14 +220,20 @@ class Shaper:
 
     def _start(self) -> Helper:
         """Starts a helper that has a packet queue and raw sockets in every node."""
-        # A kernel without IPv6 has no sockets for it, and no packets that need one.
-        families = socket.AF_INET, socket.AF_INET6 if _IPV6.exists() else socket.AF_INET
-        with ExitStack() as stack:
-            sockets: list[int] = []
-            for machine in self._machines.values():
-                with linux.in_netns(machine.netns):
-                    queue = nfqueue.Queue()
-                    raws = [stack.enter_context(_raw_socket(it)) for it in families]
-                stack.callback(queue.close)
-                sockets += [queue.socket.fileno(), *(it.fileno() for it in raws)]
+        with _sockets(self._machines.values()) as sockets:
             return Helper("network.delayer", "delays packets", sockets)
+
+
+@contextmanager
+def _sockets(machines: Iterable[Machine]) -> Iterator[list[int]]:
+    # A kernel without IPv6 has no sockets for it, and no packets that need one.
+    families = socket.AF_INET, socket.AF_INET6 if _IPV6.exists() else socket.AF_INET
+    with ExitStack() as stack:
+        sockets: list[int] = []
+        for machine in machines:
+            with linux.in_netns(machine.netns):
+                queue = nfqueue.Queue()
+                raws = [stack.enter_context(_raw_socket(family)) for family in families]
+            stack.callback(queue.close)
+            sockets += [queue.socket.fileno(), *(raw.fileno() for raw in raws)]
+        yield sockets

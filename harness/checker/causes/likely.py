@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from harness.analysis.operation_context import in_traces
-from harness.checker.causes import losses, old_data, races, requests, servers, watches
+from harness.checker.causes import calls, losses, old_data, races, requests, servers, watches
 from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
@@ -39,6 +39,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         or _first_breach(record, anomaly)
         or servers.lost_disk(record, anomaly)
         or _first_violation(record, anomaly)
+        or calls.hit_at_call(record, anomaly)
         or races.race(record, anomaly)
         or _seen_from_outside(record, anomaly)
     )

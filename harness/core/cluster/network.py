@@ -26,6 +26,7 @@ class LinkBehaviour:
         answers, answer_share: what happens to this share of the answers on a link from
             :data:`CLIENTS`: ``late`` (by ``late_ns``), ``lost`` or ``reset``. Such a link has no
             other behaviour, and needs the capability ``answers``.
+        calls: whether :class:`~harness.core.calls.TrapsCalls` sees the link.
     """
 
     delay_ns: int = 0
@@ -40,6 +41,7 @@ class LinkBehaviour:
     holds: bool = False
     answers: str = ""
     answer_share: float = 0.0
+    calls: bool = False
 
 
 @dataclass(frozen=True, slots=True)

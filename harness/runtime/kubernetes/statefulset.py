@@ -96,7 +96,7 @@ class StatefulSetRuntime(RemoteRuntime):
     def lacks(self, capability: str) -> str | None:
         if capability == "answers":
             return "clients do not reach the nodes directly"
-        if self.spec is None or capability in ("disk", "power", "io"):
+        if self.spec is None or capability in ("disk", "power", "io", "calls"):
             return super().lacks(capability)
         if capability not in _NEED_AGENTS:
             return why_unavailable(capability, {})

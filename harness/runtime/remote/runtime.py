@@ -81,6 +81,8 @@ class RemoteRuntime(ABC):
         """Why a capability does not work on one of the machines. Connects once to find out."""
         if capability in ("disk", "power", "io"):
             return _NO_DISKS
+        if capability == "calls":
+            return "faults at calls need all nodes on this machine"
         reason = why_unavailable(capability, dict.fromkeys(TOOLS))
         if reason or self.spec is None:
             return reason

@@ -1,0 +1,103 @@
+"""Calls between nodes as fault points: what the network offers, and what a fault records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol, runtime_checkable
+
+from harness.core.cluster import Link
+from harness.core.operations import Call
+from harness.core.values import Record, Value
+
+CALLS = "calls"
+"""The capability of a runtime whose network is a :class:`TrapsCalls`."""
+HITS = "hit_calls"
+"""A figure of a fault: its :class:`Hit` tuples."""
+
+
+@dataclass(slots=True)
+class Trap:
+    """Catches one call on one of the links, and holds it until the trap is removed.
+
+    Attributes:
+        points: for each point, whether to catch the answer instead of the request.
+        resets: whether the receiver now gets a reset in the place of what was caught.
+    """
+
+    links: Sequence[Link]
+    points: Mapping[str, bool]
+    resets: bool = False
+
+
+class Seen(NamedTuple):
+    """Equal calls. ``previous`` is the point of the caller's last answer before them."""
+
+    caller: str
+    callee: str
+    point: str
+    previous: str
+    only_reads: bool
+    times: int
+
+
+class Catch(NamedTuple):
+    """A call in a trap.
+
+    Attributes:
+        lock_ms: the expiry of a lock that the caller has just asked for, or 0.
+        recent: the latest data of the connection and then of the caller, in hexadecimal. It may
+            contain secrets, so it is never stored.
+    """
+
+    node: str
+    point: str
+    is_answer: bool
+    lock_ms: int
+    recent: Sequence[str]
+
+
+class Hit(NamedTuple):
+    """What a fault did at one call.
+
+    Attributes:
+        kind: the same for all hits with one action in one service.
+        values: the clients' keys and arguments that the node was handling, the latest first.
+    """
+
+    node: str
+    at_ns: int
+    words: str
+    kind: str
+    values: tuple[str, ...]
+
+
+@runtime_checkable
+class TrapsCalls(Protocol):
+    """A network that sees the calls between nodes."""
+
+    async def follow_calls(self, nodes: Sequence[str]) -> None:
+        """Begins to read. Statements that were prepared earlier have no names."""
+
+    async def trap(
+        self, services: Mapping[str, str], traps: Mapping[str, Trap]
+    ) -> tuple[list[Seen], dict[str, Catch]]:
+        """Replaces all traps. Returns the calls since the last time, and each trap's catch.
+
+        ``services`` has the name of each node's service, for the names of points.
+        """
+
+
+def telling_values(call: Call) -> Iterator[str]:
+    """The arguments and then the key of a call, except numbers that could occur by chance."""
+    parts: list[Value] = [call.key, call.value]
+    while parts:
+        match parts.pop():
+            case Record() as record:
+                parts += [value for _, value in record.items]
+            case tuple() as values:
+                parts += values
+            case str() as text if len(text) > 1:
+                yield text
+            case int() as number if number > 9999:
+                yield str(number)

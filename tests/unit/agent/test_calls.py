@@ -1,0 +1,140 @@
+"""The names of calls, and the traps that catch them."""
+
+import socket
+import struct
+from collections import Counter
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from harness.agent.network.answers import as_reset
+from harness.agent.network.call_names import Reader
+from harness.agent.network.calls import IDLE_NS, MOST_NAMES, POSITIONS, Calls
+from harness.agent.network.nfqueue import Packet, verdict
+
+SERVICES = {"api1": "api", "db": "db"}
+
+
+def postgresql(kind, *texts):
+    body = "".join(f"{text}\0" for text in texts).encode()
+    return kind.encode() + struct.pack(">I", len(body) + 4) + body
+
+
+def mysql(command, body):
+    return struct.pack("<IB", len(body) + 1, command) + body
+
+
+def redis(command):
+    words = command.split()
+    return (
+        f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
+    ).encode()
+
+
+class Wire:
+    """One connection from api1 to db."""
+
+    def __init__(self):
+        self.calls, self.verdicts, self.sent, self.now_ns = Calls(), [], Counter(), 0
+        self.obey()
+
+    def obey(self, points=None, resets=False, link=("api1", "db")):
+        traps = {"t": {"links": [[*link]], "points": points, "resets": resets}} if points else {}
+        return self.calls.obey(SERVICES, traps)
+
+    def send(self, data, back=False, again=False):
+        self.sent[back] += not again
+        ports, nodes = (
+            ((40000, 5432), ("api1", "db")) if not back else ((5432, 40000), ("db", "api1"))
+        )
+        tcp = struct.pack(">HHI4xBB6x", *ports, self.sent[back], 5 << 4, 0x18)
+        payload = struct.pack("B8xB10x", 0x45, socket.IPPROTO_TCP) + tcp + data
+        self.packet = Packet(self.sent.total(), socket.AF_INET, "", payload)
+        return self.calls.holds(self.packet, *nodes, self.verdicts.append, self.now_ns)
+
+    def names(self, *requests):
+        for request in requests:
+            self.send(request)
+            self.send(b"\x0c\0\0\1\0\7\0\0\0", back=True)
+        return [call[2].removeprefix("api → db: ") for call in self.obey()["seen"]]
+
+
+@pytest.mark.parametrize(
+    ("requests", "names"),
+    [
+        ([b"POST /v1/orders/17/pay?token=abc HTTP/1.1\r\n\r\n", b"{}"], ["POST /v1/orders/*/pay"]),
+        ([redis("AUTH secret"), redis("SET cart:c7:total 5")], ["SET cart:*"]),
+        ([redis("MULTI") + redis("lpush jobs x") + redis("EXEC")], ["LPUSH jobs + EXEC"]),
+        ([redis("EVALSHA abcdef0123 1 lock:k1 secret")], ["EVAL abcdef lock:*"]),
+        (
+            [postgresql("Q", sql) for sql in ("BEGIN", 'insert into s."orders" (a)', "COMMIT")],
+            ["INSERT orders", "COMMIT, after INSERT orders"],
+        ),
+        ([postgresql("Q", "/* x */ SELECT 'a; from b' FROM t_17 FOR UPDATE")], ["SELECT t_*"]),
+        ([postgresql("Q", "WITH due AS (SELECT 1) UPDATE jobs SET a = 1")], ["UPDATE jobs"]),
+        ([postgresql("P", "s", "DELETE FROM jobs"), postgresql("B", "", "s")], ["DELETE jobs"]),
+        ([mysql(3, b"\0\1UPDATE `orders` SET a = 1")], ["UPDATE orders"]),
+        ([mysql(22, b"SELECT a FROM b"), mysql(23, b"\7\0\0\0\0")], ["SELECT b"]),
+        ([b"\x17\3\3secret"] * 2, ["message 1 on port 5432", "message 2 on port 5432"]),
+    ],
+)
+def test_names(requests, names):
+    assert Wire().names(*requests) == names
+
+
+@given(
+    st.sampled_from([b"", b"*2\r\n$3\r\n", b"*0\r\n", b"P\0\0\0\5", b"B\0\0\0\0", b"\5\0\0\0\3"]),
+    st.binary(min_size=1, max_size=40),
+)
+def test_any_bytes_get_plain_names(start, rest):
+    for request in Reader().requests(start + rest) or ():
+        assert (request.verb + request.subject).isprintable()
+
+
+def test_values_without_digits_make_a_limited_number_of_points():
+    keys = [first + second for first in "abcdefgh" for second in "abcdefgh"]
+    assert len({*Wire().names(*(redis(f"GET {key}") for key in keys))}) == MOST_NAMES + 1
+
+
+def test_positions_begin_again_after_a_pause():
+    wire = Wire()
+    first = wire.names(b"x")
+    wire.now_ns += IDLE_NS
+    assert wire.names(b"x") == first != wire.names(b"x")
+
+
+def test_a_request_and_its_copy_wait_until_the_trap_is_removed():
+    wire, points = Wire(), {"api → db: DEL a": False}
+    wire.obey(points)
+    assert not wire.send(redis("SET lock me NX PX 7000"))
+    assert wire.send(redis("DEL a"))
+    assert wire.send(redis("DEL a"), again=True)
+    assert wire.obey(points)["caught"]["t"]["lock_ms"] == 7000
+    assert not wire.verdicts
+    wire.obey()
+    assert wire.verdicts == [verdict(wire.packet, True)] * 2
+    assert not wire.send(redis("DEL a"))
+
+
+def test_an_answer_becomes_a_reset():
+    wire, points = Wire(), {"api → db: DEL a": True}
+    wire.obey(points)
+    assert not wire.send(redis("DEL a"))
+    assert wire.send(b":1\r\n", back=True)
+    wire.obey(points, resets=True)
+    wire.obey()
+    assert wire.verdicts == [verdict(wire.packet, True, as_reset(wire.packet))]
+
+
+def test_a_trap_spares_other_links():
+    wire = Wire()
+    wire.obey({"api → db: DEL a": False}, link=("api2", "db"))
+    assert not wire.send(redis("DEL a"))
+
+
+@pytest.mark.parametrize(("back", "link"), [(False, ("api1", "db")), (True, ("db", "api1"))])
+def test_messages_without_answers_are_caught(back, link):
+    wire, ends = Wire(), " → ".join(map(SERVICES.get, link))
+    wire.obey({f"{ends}: message 1 on port 5432": True}, link=link)
+    assert [wire.send(b"x", back) for _ in range(POSITIONS + 1)] == [False] * POSITIONS + [True]
