@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from harness.checker import check
-    from harness.core.application import operation, query
+    from harness.core.application import eventually, operation, query, unique
     from harness.core.errors import EnvironmentFailure, Failed, UsageError
     from harness.library import Result, cluster, run
     from harness.target.adapters.custom.client_node import Node
@@ -29,9 +29,11 @@ __all__ = [
     "__version__",
     "check",
     "cluster",
+    "eventually",
     "operation",
     "query",
     "run",
+    "unique",
 ]
 __version__ = "0.4.0"
 
@@ -48,6 +50,8 @@ _PLACES = {
     "Target": "harness.target.adapters.custom.target",
     "UsageError": "harness.core.errors",
     "cluster": "harness.library",
+    "eventually": "harness.core.application",
+    "unique": "harness.core.application",
     "operation": "harness.core.application",
     "query": "harness.core.application",
     "run": "harness.library",

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Sequence
+from copy import copy
 from itertools import count
 from random import Random
 
-from harness.core.application import Application
+from harness.core.application import OF_LOAD, Application
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import WorkloadOptions
 from harness.core.values import Value
@@ -22,6 +23,12 @@ QUERIES = 0.3
 MOST_OPEN = 6
 """A key is left after this number of changes without an answer, because a model must be compared
 with all their orders."""
+
+RETRIES = 0.5
+"""The largest share of repetitions among the calls. Any thread, at any node, may make them."""
+
+MOST_FAILURES = 8
+"""A call is not repeated after this number of definite failures, which may be the answer."""
 
 FINAL_DRAWS = 4
 """How often the arguments of a query are drawn for the final reads of a key."""
@@ -46,18 +53,28 @@ class ApplicationWorkload:
         self._ready: deque[str] = deque()
         self._preparing = 0
         self._open: Counter[Value] = Counter()
+        self._unanswered: deque[Call] = deque()
+        self._failures: Counter[Call] = Counter()
+        # A copy leaves the other random choices of a seed as they are.
+        self.numbers = count(copy(rng).choice(OF_LOAD))
 
     def next(self, thread: int) -> Call:
         """The next call of a thread."""
         app, rng, key = self.application, self._streams[thread], self._key(thread)
+        if self._unanswered and rng.random() < RETRIES:
+            call = self._unanswered.popleft()
+            self._open[call.key] += call.function.changes
+            return call
         reads = rng.random() < QUERIES and bool(app.queries and key.name)
         is_short = len(self._ready) + self._preparing < 2 * len(self._keys)
         if app.set_up and not reads and (is_short or not self._is_usable(key)):
             self._preparing += 1
-            return app.set_up.call(next(self._names), rng)
+            return app.set_up.call(next(self._names), rng, self.numbers)
         key.left -= 1
         self._open[key.name] += not reads
-        return rng.choice(app.queries if reads else app.operations).call(key.name, rng)
+        return rng.choice(app.queries if reads else app.operations).call(
+            key.name, rng, self.numbers
+        )
 
     def _is_usable(self, key: Key) -> bool:
         return key.left > 0 and self._open[key.name] < MOST_OPEN
@@ -78,11 +95,19 @@ class ApplicationWorkload:
                 self._ready.append(str(call.key))
         elif method.changes and completion.outcome is not Outcome.INFO:
             self._open[call.key] -= 1
+        if (
+            method.retry
+            and method is not self.application.set_up
+            and completion.outcome is not Outcome.OK
+        ):
+            self._failures[call] += completion.outcome is Outcome.FAIL
+            if self._failures[call] < MOST_FAILURES:
+                self._unanswered.append(call)
 
     def final(self) -> Sequence[tuple[str | None, Call]]:
         """Calls each query on each key."""
         queries = self.application.queries * FINAL_DRAWS
-        calls = (it.call(key, self._rng) for key in self._used for it in queries)
+        calls = (it.call(key, self._rng, self.numbers) for key in self._used for it in queries)
         return spread(self._nodes, dict.fromkeys(calls))
 
 

@@ -14,6 +14,7 @@ function, such as ``transfer``, without getting its meaning.
 from __future__ import annotations
 
 import dataclasses
+import dis
 import inspect
 import traceback
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, Set
@@ -21,6 +22,8 @@ from dataclasses import dataclass
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
+from functools import cache
+from itertools import count
 from math import isfinite
 from pathlib import Path
 from random import Random
@@ -34,11 +37,20 @@ from harness.core.values import Value, freeze, show, thaw
 SET_UP = "set_up_key"
 """The optional method that prepares each key before its other calls."""
 
-INVARIANTS, MODEL = "invariants", "model"
+INVARIANTS, MODEL, EVENTUALLY = "invariants", "model", "eventual-rules"
 """The names of the checks."""
 
 MISTAKE = "mistake: "
 """Begins the ``error`` of a call that failed because of a mistake in its method."""
+
+unique: Any = object()
+"""Stands for the values of an argument: whole numbers of which none repeats in a run."""
+
+OF_LOAD, OF_USED_SYSTEM = range(10**5, 5 * 10**5), range(10**8, 15 * 10**8)
+OF_REHEARSAL, OF_PROBES = range(16 * 10**8, 19 * 10**8), range(195 * 10**7, 21 * 10**8)
+"""Where unique numbers begin. They count upwards from there, and stay below 2**31."""
+
+_probe_numbers = count(Random().choice(OF_PROBES))
 
 _MARK = "__harness_method__"
 
@@ -53,7 +65,8 @@ class Mark:
 
     It takes ``invariant``, a function that returns whether a result is allowed, or several. For
     each further parameter of the method it takes the possible values, or a function that draws one
-    from a :class:`random.Random`.
+    from a :class:`random.Random`, or :data:`unique`. With ``retry=True``, a call is repeated with
+    the same arguments until it is answered.
     """
 
     changes: bool
@@ -70,7 +83,10 @@ class Mark:
         def mark(method: M) -> M:
             if not inspect.isfunction(method):
                 raise UsageError("Mark an ordinary method, and pass options by name: day=range(7).")
-            setattr(method, _MARK, (self.changes, arguments, invariants))
+            drawn = dict(arguments)
+            # Anything else gives the values of a parameter with this name.
+            retry = isinstance(drawn.get("retry"), bool) and drawn.pop("retry")
+            setattr(method, _MARK, (self.changes, drawn, invariants, retry))
             return method
 
         return mark if method is None else mark(method)
@@ -82,6 +98,12 @@ query = Mark(changes=False)
 """Marks a method that changes nothing."""
 
 
+def eventually(rule: M) -> M:
+    """Marks a method ``(self, key, calls)`` whose assertions must hold after the last fault."""
+    setattr(query(rule), _MARK, (False, {}, (), False, True))
+    return rule
+
+
 @dataclass(frozen=True, slots=True)
 class Method:
     """A marked method. ``f`` is its name in histories."""
@@ -91,11 +113,21 @@ class Method:
     changes: bool
     arguments: Mapping[str, Any]
     invariants: tuple[Invariant, ...]
+    retry: bool = False
+    is_rule: bool = False
 
-    def call(self, key: str, rng: Random) -> Call:
+    @property
+    def unique(self) -> list[str]:
+        """The names of the unique arguments."""
+        return [name for name, values in self.arguments.items() if values is unique]
+
+    def call(self, key: str, rng: Random, numbers: Iterator[int] = _probe_numbers) -> Call:
         """A call with random arguments. Raises UsageError if one cannot be drawn."""
-        drawn = {}
+        drawn: dict[str, Value] = {}
         for name, values in self.arguments.items():
+            if values is unique:
+                drawn[name] = next(numbers)
+                continue
             try:
                 drawn[name] = freeze(values(rng) if callable(values) else rng.choice(values))
             except Exception as error:
@@ -123,9 +155,11 @@ class Application:
         self.set_up = self.methods.get(f"{self.name}.{SET_UP}")
         drawn = [it for it in self.methods.values() if it is not self.set_up]
         self.operations = [it for it in drawn if it.changes]
-        self.queries = [it for it in drawn if not it.changes]
+        self.queries = [it for it in drawn if not (it.changes or it.is_rule)]
+        self.rules = [method for method in drawn if method.is_rule]
         has_invariants = any(it.invariants for it in self.methods.values())
         self.checks = (INVARIANTS,) * has_invariants + (MODEL,) * (self.model is not None)
+        self.checks += (EVENTUALLY,) if self.rules else ()
         if problem := next(self._problems(), ""):
             raise UsageError(problem)
 
@@ -135,11 +169,14 @@ class Application:
         if not self.checks:
             yield (
                 f"{self.name} has nothing to check. Add @harness.query(invariant=FUNCTION) to a "
-                "method that reads, or the attribute model = CLASS."
+                "method that reads, a rule with @harness.eventually, or the attribute model = CLASS."
             )
         for it in self.methods.values():
             it.call("", Random(0))
-            if not _takes(getattr(self.kind, it.name), 2, it.arguments):
+            if it.is_rule:
+                if not _takes(getattr(self.kind, it.name), 3, ()):
+                    yield f"The rule {it.f} must take (self, key, calls)."
+            elif not _takes(getattr(self.kind, it.name), 2, it.arguments):
                 yield (
                     f"{it.f} must take ({', '.join(['self', 'key', *it.arguments])}). Give the "
                     "values of each further parameter, as in @harness.operation(day=range(7))."
@@ -160,6 +197,16 @@ class Application:
                     f"({', '.join(['self', *it.arguments])}). It stands for one key, and gets none."
                 )
 
+    def renumbering(self, numbers: Iterator[int] = _probe_numbers) -> Callable[[Call], Call]:
+        """A function that gives calls new unique arguments. Equal calls stay equal."""
+
+        @cache
+        def renumbered(call: Call) -> Call:
+            new = dict(zip(self.methods[call.f].unique, numbers, strict=False))
+            return Call(call.f, call.key, freeze(arguments_of(call.value) | new)) if new else call
+
+        return renumbered
+
     def functions(self) -> tuple[Function, ...]:
         """What the harness must know about the calls."""
         # Only a model notices a stale answer.
@@ -167,12 +214,13 @@ class Application:
         return tuple(
             Function(
                 it.f,
-                argument=bool(it.arguments),
+                argument=bool(it.arguments) or it.is_rule,
                 result=True,
                 changes=it.changes,
                 read_by=read_by if it.changes else "",
                 method=it.name,
                 parameters=(*it.arguments,),
+                eventual=it.is_rule,
             )
             for it in self.methods.values()
         )
@@ -207,6 +255,12 @@ def wanted(invariant: Invariant, arguments: Collection[str]) -> list[str]:
         return [it for it in [*inspect.signature(invariant).parameters][1:] if it in arguments]
     except (TypeError, ValueError):
         return []
+
+
+def can_raise(rule: Invariant) -> bool:
+    """Whether a function has an ``assert``. Without one, None means a forgotten ``return``."""
+    code = getattr(inspect.unwrap(rule), "__code__", None)
+    return code is not None and dis.opmap["RAISE_VARARGS"] in code.co_code[::2]
 
 
 def arguments_of(value: Value) -> dict[str, Any]:

@@ -134,6 +134,11 @@ BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE = _group(
     ("unlike the model", "No order of the calls gives these answers in the application's model."),
     ("wrong with one client", "An application breaks a rule without concurrency or faults."),
 )
+(BROKEN_RULE,) = _group(
+    Severity.OLD,  # As with old data, an overloaded machine can be the reason.
+    "broke its rules",
+    ("broken eventual rule", "A rule of the application does not hold after the recovery."),
+)
 SURPLUS, TOO_MANY_INCREMENTS = _group(
     Severity.WRONG,
     "counted more than was added",

@@ -61,6 +61,7 @@ class Function:
             has already received.
         method, parameters: the names of an application's own method, and of its arguments. The
             value of a call is then a record of the arguments.
+        eventual: whether the method is an eventual rule (:mod:`harness.core.eventual`).
     """
 
     name: str
@@ -78,6 +79,7 @@ class Function:
     local: bool = False
     method: str = ""
     parameters: tuple[str, ...] = ()
+    eventual: bool = False
 
     @property
     def reads(self) -> bool:
@@ -331,6 +333,8 @@ class Operation:
             answers = self.result if self.outcome is Outcome.OK else None
             steps = answers if answers and isinstance(answers, tuple) else call.value
             return "; ".join(step_words(it, answered=steps is answers) for it in steps)
+        if call.function.eventual and self.outcome is Outcome.OK:
+            return f"{call.function.method} {'holds' if self.result is True else 'does not hold'}"
         if call.function.method:
             tells = self.outcome is Outcome.OK and (self.result is not None or call.function.reads)
             return call.as_method() + (f" → {show(self.result)}" if tells else "")

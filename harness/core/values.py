@@ -87,6 +87,12 @@ _LIKE_ANOTHER = re.compile(r"[-+.]*(?:\d|(?:nil|null|true|false|inf|nan)\Z)")
 """Matches texts that need quotes, because they look like a number or a special value."""
 
 
+def brief(value: Value, longest: int = 160) -> str:
+    """A value for a sentence."""
+    words = show(value)
+    return words if len(words) <= longest else f"{words[:longest]}…"
+
+
 def show(value: Value) -> str:
     """The value as text for a sentence: ``nil``, ``3``, ``"3"``, ``"a b"``, ``[1 2]``."""
     match value:

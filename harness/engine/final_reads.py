@@ -15,13 +15,16 @@ from itertools import count, groupby
 from harness.analysis.replicas import final_differences
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
+from harness.core.eventual import WithCalls, calls_by_key
 from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome, is_answer
 from harness.core.protocols import Client, FaultContext, Target, Workload
 from harness.core.steps import only_reads
 from harness.core.traits import WorkloadTraits
 from harness.core.units import SECOND
+from harness.core.values import Value
 from harness.engine.catch_up import catch_up
 from harness.engine.clients import MakeClient, perform
+from harness.engine.eventual_rules import EventualRules
 from harness.engine.journal import Journal
 from harness.engine.outdated_reads import outdated_reads
 
@@ -56,7 +59,7 @@ class FinalReads:
             this, so their workload chooses the nodes.
         lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
         agree_s: for how much of this time reads are also repeated if the nodes differ.
-        recovery_s: how long a workload's ``catch_up``, which replaces its final calls, may wait.
+        recovery_s: how long a workload's ``catch_up`` or an application's eventual rules may wait.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         make_client: makes the clients, if the target does not.
         is_stuck: whether the cluster has already used up the time for its recovery.
@@ -87,6 +90,7 @@ class FinalReads:
     _processes: Iterator[int] = field(default_factory=lambda: count(FIRST_FINAL))
     _owners: dict[str, int] = field(default_factory=dict)
     _clients: dict[str, Client] = field(default_factory=dict)
+    _calls: dict[Value, Value] = field(default_factory=dict)
 
     async def run(self) -> bool:
         """Makes all calls. Returns whether it gave up waiting for data that may be late.
@@ -99,10 +103,20 @@ class FinalReads:
                 reads.begin(self.journal.operations)
                 await catch_up(reads, self._continue, self.recovery_s)
                 return bool(reads.missing())
-            return await self._run(self._steps())
+            gave_up = not await self._rules_hold()
+            return await self._run(self._steps()) or gave_up
         finally:
             for client in self._clients.values():
                 await client.close()
+
+    async def _rules_hold(self) -> bool:
+        app = WorkloadTraits.of(self.workload).application
+        if app is None or not app.rules:
+            return True
+        self._calls = calls_by_key(app, self.journal.operations)
+        rules = [Call(rule.f, key) for key in self._calls for rule in app.rules]
+        limit_s = self.recovery_s if rules else 0
+        return await EventualRules(rules, self.nodes, self._continue, limit_s).hold()
 
     async def _run(self, steps: Iterable[Step]) -> bool:
         if self.exact:
@@ -196,7 +210,9 @@ class FinalReads:
         if node not in self._clients:
             make = self.make_client or self.target.client
             self._clients[node] = make(self.cluster, node, process)
-        done = await perform(self.journal, self._clients[node], process, node, call, self.timeout_s)
+        client = self._clients[node]
+        client = WithCalls(client, self._calls) if call.function.eventual else client
+        done = await perform(self.journal, client, process, node, call, self.timeout_s)
         if done.outcome is Outcome.INFO or not self.reuse:
             await self._clients.pop(node).close()
         self.workload.ended(call, done)

@@ -27,7 +27,7 @@ def script_of(plan: Plan, history: History) -> Script:
     for operation in history.operations:
         if not operation.final:
             calls.append(ScriptedCall(threads[operation.index], operation.start, operation.call))
-        else:
+        elif not operation.call.function.eventual:  # Each run repeats its rules as needed.
             place = operation.process % len(plan.nodes)
             node = (operation.node or plan.nodes[place]).removesuffix(OR_PEER)
             final.append((node, operation.call))

@@ -10,13 +10,14 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.checker.application.invariants import broken
-from harness.checker.application.keys import asked, brief
+from harness.checker.application.keys import asked
 from harness.checker.application.states import States
 from harness.core.application import INVARIANTS, MISTAKE, MODEL, Application
 from harness.core.errors import UsageError
 from harness.core.findings import WRONG_ALONE
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Checker, Evidence, Limits
+from harness.core.values import brief
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 
 SHOWN = 5

@@ -6,7 +6,6 @@ cause a false alarm.
 
 from __future__ import annotations
 
-import dis
 import inspect
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -14,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from harness.analysis.delta_debugging import minimize
 from harness.checker.application.keys import (
     before,
-    brief,
     clearest_first,
     keys_of,
     untested,
@@ -28,6 +26,7 @@ from harness.core.application import (
     Invariant,
     Method,
     arguments_of,
+    can_raise,
     raised,
     wanted,
 )
@@ -35,7 +34,7 @@ from harness.core.errors import UsageError
 from harness.core.findings import BROKEN_INVARIANT
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence, Limits
-from harness.core.values import Record, Value, thaw
+from harness.core.values import Record, Value, brief, thaw
 from harness.core.verdict import Anomaly, CheckResult
 
 FEW = 8
@@ -85,22 +84,16 @@ def broken(method: Method, value: Value, result: Value) -> str:
             holds = invariant(thaw(result), **{it: given[it] for it in wanted(invariant, given)})
         except AssertionError as error:
             detail = str(error).partition("\n")[0]
-            return f"{_title(invariant)} ({detail})" if detail else _title(invariant)
+            return f"{title(invariant)} ({detail})" if detail else title(invariant)
         except (Exception, SystemExit) as error:
             words = f"The invariant {name} raised {raised(error, invariant)} {about}."
             raise UsageError(f"{words} Correct it, so that it returns True or False.") from None
         if holds is False:
-            return _title(invariant)
-        if holds is not True and not (holds is None and _can_raise(invariant)):
+            return title(invariant)
+        if holds is not True and not (holds is None and can_raise(invariant)):
             words = f"The invariant {name} returned {holds!r:.60} {about}."
             raise UsageError(f"{words} Return True or False, or use assert.")
     return ""
-
-
-def _can_raise(invariant: Invariant) -> bool:
-    """Whether a function has an ``assert``. Without one, None means a forgotten ``return``."""
-    code = getattr(inspect.unwrap(invariant), "__code__", None)
-    return code is not None and dis.opmap["RAISE_VARARGS"] in code.co_code[::2]
 
 
 def _name(invariant: Invariant) -> str:
@@ -108,9 +101,10 @@ def _name(invariant: Invariant) -> str:
     return name if name.isidentifier() else f"lambda in line {invariant.__code__.co_firstlineno}"
 
 
-def _title(invariant: Invariant) -> str:
+def title(invariant: Invariant, noun: str = "invariant") -> str:
+    """The first line of a function's docstring, or its name."""
     text = inspect.getdoc(invariant) if inspect.isfunction(invariant) else ""
-    return f"“{text.splitlines()[0].rstrip('.')}”" if text else f"the invariant {_name(invariant)}"
+    return f"“{text.splitlines()[0].rstrip('.')}”" if text else f"the {noun} {_name(invariant)}"
 
 
 def _after_a_change(app: Application, calls: Sequence[Operation]) -> list[Operation]:

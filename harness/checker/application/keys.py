@@ -1,4 +1,4 @@
-"""What both checks need of a history: the calls of each key, and what these do not show."""
+"""What the checks need of a history: the calls of each key, and what these do not show."""
 
 from __future__ import annotations
 
@@ -12,11 +12,8 @@ from harness.core.application import MISTAKE, Application
 from harness.core.errors import UsageError
 from harness.core.operations import Operation, Outcome
 from harness.core.protocols import Evidence
-from harness.core.values import Value, show
+from harness.core.values import Value, brief
 from harness.core.verdict import REMARK, Anomaly, CheckResult
-
-LONGEST = 160
-"""A sentence shows at most this number of characters of a result."""
 
 
 def keys_of(evidence: Evidence) -> tuple[Application, list[list[Operation]]]:
@@ -33,6 +30,8 @@ def keys_of(evidence: Evidence) -> tuple[Application, list[list[Operation]]]:
         raise UsageError("This check needs an application. Pass --workload FILE.py.")
     keys: dict[Value, list[Operation]] = {}
     for it in evidence.history.operations:
+        if it.call.function.eventual:
+            continue
         if it.outcome is Outcome.OK or (it.outcome is Outcome.INFO and it.call.function.changes):
             keys.setdefault(it.call.key, []).append(it)
 
@@ -54,6 +53,7 @@ def never_succeeded(operations: Sequence[Operation]) -> str | None:
 
 def untested(operations: Sequence[Operation]) -> str | None:
     """Why calls without a violation are no pass, if so."""
+    operations = [made for made in operations if not made.call.function.eventual]
     for it in operations:
         if it.error and it.error.startswith(MISTAKE):
             return f"{asked(it)}{in_key(it.call.key)} raised {it.error.removeprefix(MISTAKE)}"
@@ -74,12 +74,6 @@ def before(culprit: Operation, calls: Sequence[Operation]) -> list[Operation]:
     return [it for it in calls if it.start <= (culprit.end or 0) and it.index != culprit.index]
 
 
-def brief(value: Value) -> str:
-    """A value for a sentence."""
-    words = show(value)
-    return words if len(words) <= LONGEST else f"{words[:LONGEST]}…"
-
-
 def asked(operation: Operation) -> str:
     """The call, such as ``book(day=3)``."""
     return operation.call.as_method(named=True)
@@ -93,8 +87,16 @@ def violation(
     The clause ``which`` says what is wrong with the culprit's answer. ``why`` follows its step.
     """
     answer = f"{asked(culprit)}{in_key(culprit.call.key)} returned {brief(culprit.result)}"
-    steps = {it.index: _step(it) for it in others} | {culprit.index: f"{_step(culprit)} {why}"}
-    found = anomaly(kind, f"The call {answer}, which {which}.", [*others, culprit])
+    sentence = f"The call {answer}, which {which}."
+    return with_steps(kind, sentence, others, culprit, f"{_step(culprit)} {why}")
+
+
+def with_steps(
+    kind: str, sentence: str, others: Sequence[Operation], culprit: Operation, last_step: str
+) -> Anomaly:
+    """An anomaly whose steps tell what the ``others`` did."""
+    steps = {it.index: _step(it) for it in others} | {culprit.index: last_step}
+    found = anomaly(kind, sentence, [*others, culprit])
     return replace(found, steps=tuple(steps[it] for it in found.operations))
 
 
@@ -102,6 +104,8 @@ def _step(it: Operation) -> str:
     called = f"{it.who.capitalize()} called {asked(it)}"
     if it.outcome is Outcome.INFO:
         return f"{called} and got no answer. It may take effect at any later time, or never."
+    if it.outcome is Outcome.FAIL:
+        return f"{called}, which failed."
     is_plain = it.result is None and it.call.function.changes
     return f"{called}, which succeeded." if is_plain else f"{called} and got {brief(it.result)}."
 

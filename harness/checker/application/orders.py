@@ -23,9 +23,9 @@ from harness.checker.model import action_of, replayed
 from harness.checker.objects import Judged, judge
 from harness.checker.search.engines import ENGINES
 from harness.checker.search.limits import Budget, LimitReached
-from harness.core.application import MODEL
+from harness.core.application import MODEL, Application
 from harness.core.findings import UNLIKE_THE_MODEL
-from harness.core.operations import Operation, Outcome
+from harness.core.operations import Call, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Anomaly, CheckResult
 
@@ -49,6 +49,7 @@ class ModelCheck:
     def check(self, evidence: Evidence, limits: Limits) -> CheckResult:
         """Raises UsageError if the model has a mistake."""
         app, keys = keys_of(evidence)
+        keys = [_since_first_attempts(app, calls) for calls in keys]
         states, limits = States(app), limits.from_now()
         wrong, undecided = _search(states, keys, limits)
         wrong.sort(key=lambda it: len(it[1]))
@@ -66,6 +67,17 @@ class ModelCheck:
         elif all(it is None for it in answers):
             unknown = unknown or "no call returned a result to compare with the model"
         return clearest_first(self.name, found, keys, len(answers), unknown)
+
+
+def _since_first_attempts(app: Application, calls: Sequence[Operation]) -> list[Operation]:
+    """Lets a repeated call begin with its first unanswered attempt, whose effect it may report."""
+    began: dict[Call, int] = {}
+    widened = []
+    for made in calls:
+        if made.outcome is Outcome.INFO and app.methods[made.call.f].retry:
+            began.setdefault(made.call, made.start)
+        widened.append(replace(made, start=began[made.call]) if made.call in began else made)
+    return sorted(widened, key=lambda made: made.start)
 
 
 def _search(

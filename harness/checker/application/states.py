@@ -116,6 +116,8 @@ class States:
     def _guarded_step(self, state: State, action: Action) -> State | Refused:
         method, is_answered = self._app.methods[action.f], action.outcome is Outcome.OK
         is_wrong = is_answered and broken(method, action.value, action.result)
+        if any(operation.retry for operation in self._app.operations):
+            return _REFUSED if is_wrong else state  # Only the final check joins the attempts.
         return _REFUSED if is_wrong else self.step(state, action)
 
     def _shape(self, action: Action) -> Shape:

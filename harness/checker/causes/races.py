@@ -6,7 +6,7 @@ from itertools import combinations
 
 from harness.analysis.operation_context import named_by
 from harness.core.causes import Cause
-from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE
+from harness.core.findings import BROKEN_INVARIANT, BROKEN_RULE, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.isolation import SERIALIZABLE
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly
@@ -18,6 +18,8 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     Otherwise the cause of such an anomaly is unknown. The other rules do not apply, because they
     must know which calls have written something.
     """
+    if anomaly.kind == BROKEN_RULE:
+        return Cause()
     if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE):
         return None
     for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from harness.checker.anomalies.results import listed
 from harness.checker.application.alone import WithSingleClient
+from harness.checker.application.eventual_rules import EventualRuleCheck
 from harness.checker.application.invariants import InvariantCheck
 from harness.checker.application.orders import ModelCheck
 from harness.checker.checks.appends import AppendCheck
@@ -79,6 +80,7 @@ _ALL: tuple[Checker, ...] = (
     CriticalErrors(),
     WithSingleClient(InvariantCheck()),
     WithSingleClient(ModelCheck()),
+    EventualRuleCheck(),
     *INVARIANTS,
 )
 
@@ -104,7 +106,11 @@ def checks_for_promise(promise: str, names: Iterable[str]) -> tuple[str, ...]:
     if promise not in OBJECT_PROMISES and promise not in ISOLATION_LEVELS:
         raise unknown("promise", promise, (*OBJECT_PROMISES, *ISOLATION_LEVELS))
     names = tuple(names)
-    if promise != LINEARIZABLE and {InvariantCheck.name, ModelCheck.name} & {*names}:
+    if promise != LINEARIZABLE and {
+        InvariantCheck.name,
+        ModelCheck.name,
+        EventualRuleCheck.name,
+    } & {*names}:
         raise UsageError("An application is held to its invariants and model. Remove --promise.")
     if any(name in ISOLATION_LEVELS for name in names):
         level = level_of_transactions(promise)

@@ -9,15 +9,19 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import count
 from random import Random
 
 from harness.checker.application.alone import Mistake, first_mistake
+from harness.checker.application.eventual_rules import raise_mistake
 from harness.checker.application.keys import never_succeeded
 from harness.checker.checks.registry import CHECKERS
-from harness.core.application import Application
+from harness.core.application import EVENTUALLY, OF_REHEARSAL, Application
 from harness.core.errors import UsageError
+from harness.core.eventual import WithCalls, calls_by_key
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Client, Evidence, Limits
 from harness.engine.clients import perform
@@ -40,7 +44,7 @@ CONTROLS = 4
 """How many keys of the first calls are repeated, to see that the system still works."""
 
 
-@dataclass(slots=True)
+@dataclass
 class Rehearsal:
     """The single client of a run. ``client`` makes the client of a node and a process."""
 
@@ -49,10 +53,16 @@ class Rehearsal:
     nodes: Sequence[str]
     timeout_s: float
     rng: Random
+    is_used: bool = False
+    """Whether the system may hold the unique numbers of an earlier run with this seed."""
     _numbers: Iterator[int] = field(default_factory=lambda: count(1))
     _right: list[Sequence[Operation]] = field(default_factory=list)
     _turn: int = 0
     """The number of nodes that have taken no change."""
+
+    @cached_property
+    def _unique(self) -> Iterator[int]:
+        return count((Random() if self.is_used else copy(self.rng)).choice(OF_REHEARSAL))
 
     async def run(self) -> list[Sequence[Operation]]:
         """Returns the calls of each key, up to the first answer that is wrong twice.
@@ -74,11 +84,28 @@ class Rehearsal:
             self._right += [done] if _has_changes(done) and not found else []
             made += done
             working = {it.call.f for it in made if it.outcome is Outcome.OK}
-            if now() > until and working == self.app.methods.keys():
+            if now() > until and len(working) == len(self.app.methods) - len(self.app.rules):
                 break
         if problem := never_succeeded(made):
             raise UsageError(f"Even with one client and no faults, {problem}. Correct the method.")
+        for rule in self.app.rules:
+            await self._try_rule(rule.f, made)
         return self._right
+
+    async def _try_rule(self, f: str, made: Sequence[Operation]) -> None:
+        """Raises UsageError if a rule has a mistake. It need not hold yet."""
+        calls, journal = calls_by_key(self.app, made), Journal()
+        call, node = Call(f, next(iter(calls))), self.nodes[self._turn % len(self.nodes)]
+        client = WithCalls(self.client(node, FIRST_FINAL), calls)
+        try:
+            while journal.now() < ENOUGH_S * 1e9:
+                done = await perform(journal, client, FIRST_FINAL, node, call, self.timeout_s)
+                if done.outcome is Outcome.OK:
+                    return
+                await asyncio.sleep(SETTLE_S)
+        finally:
+            await client.close()
+        raise_mistake(journal.operations[-1])
 
     async def repeat(self, load: Sequence[Operation]) -> list[Sequence[Operation]]:
         """The calls of a key on which a wrong answer of the load is also wrong for one client.
@@ -106,7 +133,7 @@ class Rehearsal:
         by_index = {it.index: it for it in sorted(load, key=lambda it: it.index)}
         evidence = Evidence(History([*by_index.values()]), application=self.app)
         found = []
-        for name in self.app.checks:
+        for name in (name for name in self.app.checks if name != EVENTUALLY):
             for anomaly in CHECKERS[name].check(evidence, Limits(ENOUGH_S)).anomalies[:REPEATED]:
                 wrong = by_index[anomaly.culprit or 0]
                 own = (it for it in load if it.call.key == anomaly.key and it is not wrong)
@@ -157,7 +184,7 @@ class Rehearsal:
         # Like a final read, this process makes no pauses and avoids replicas.
         journal, client = Journal(), self.client(node, FIRST_FINAL)
         try:
-            for number, call in enumerate(calls, 1):
+            for number, call in enumerate(map(self.app.renumbering(self._unique), calls), 1):
                 await asyncio.sleep(wait_s / len(calls) if number < len(calls) else wait_s)
                 sent, began_ns = replace(call, key=key), journal.now()
                 done = await perform(journal, client, FIRST_FINAL, node, sent, self.timeout_s)

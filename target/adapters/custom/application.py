@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.core.application import Application, recorded
 from harness.core.errors import UsageError
+from harness.core.eventual import at_once, evaluate
 from harness.target.adapters.custom.client_node import Node
 
 
@@ -31,6 +32,7 @@ def client_class(app: Application, kind: type) -> type:
     others = (it for it in dir(kind) if it not in own and it != "position" and it[0] != "_")
     members = {it: _passed(kind, it) for it in others if inspect.isroutine(getattr(kind, it, None))}
     members |= {f.replace(".", "_"): _operation(kind, name) for name, f in own.items()}
+    members |= {rule.f.replace(".", "_"): _rule(app, kind, rule.name) for rule in app.rules}
     return type(kind.__name__, (), {**members, "__init__": create, "__module__": kind.__module__})
 
 
@@ -43,6 +45,16 @@ def _passed(kind: type, name: str) -> Callable[..., Any]:
         return getattr(self.__wrapped__, name)(*arguments)
 
     return call
+
+
+def _rule(app: Application, kind: type, name: str) -> Callable[..., Any]:
+    async def call_async(self: Any, key: str, calls: Any) -> Any:
+        return await evaluate(app, getattr(self.__wrapped__, name), key, calls)
+
+    def call(self: Any, key: str, calls: Any) -> Any:
+        return at_once(call_async(self, key, calls))
+
+    return call_async if inspect.iscoroutinefunction(getattr(kind, name)) else call
 
 
 def _operation(kind: type, name: str) -> Callable[..., Any]:

@@ -12,9 +12,10 @@ from typing import Any, Self
 from harness.core.application import MISTAKE, Application, arguments_of, raised, recorded
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, UsageError
+from harness.core.eventual import at_once, evaluate
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
-from harness.core.values import Value
+from harness.core.values import Value, thaw
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import MISTAKES
 from harness.target.adapters.sql.client import SqlClient
@@ -139,7 +140,11 @@ class ApplicationClient(SqlClient):
         assert app is not None
         db = Connection(session, self._pauses)
         try:
-            result = recorded(getattr(app.kind(db), name)(call.key, **arguments_of(call.value)))
+            method = getattr(app.kind(db), name)
+            if call.function.eventual:
+                result: Value = at_once(evaluate(app, method, call.key, thaw(call.value)))
+            else:
+                result = recorded(method(call.key, **arguments_of(call.value)))
             if db.failure:
                 raise db.failure
         except Exception as caught:

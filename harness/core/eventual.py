@@ -1,0 +1,129 @@
+"""Evaluates an application's eventual rule in a client.
+
+In a history, an evaluation is a final read. Its result is True or a :class:`Failure`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import traceback
+from collections.abc import Coroutine, Iterable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from harness.core.application import MISTAKE, Application, can_raise, raised
+from harness.core.assertions import Failure, explain
+from harness.core.errors import Failed, UsageError, unknown
+from harness.core.operations import Call, Completion, Operation, Outcome
+from harness.core.protocols import Client
+from harness.core.traits import ClientTraits
+from harness.core.values import Value
+
+LAST = "last"
+"""The value of an evaluation that began after the time for the recovery was over."""
+
+_SUSPECT = (TypeError, AttributeError, NameError, LookupError, ArithmeticError, ValueError)
+
+
+class MadeCall(dict[str, Any]):
+    """The arguments of a call by their names, and its ``result`` if it was acknowledged."""
+
+    def __init__(self, arguments: Any, result: Any) -> None:
+        super().__init__(arguments or {})
+        self.result = result
+
+
+class Calls:
+    """The calls of operations on one key, in the order in which they began."""
+
+    def __init__(self, app: Application, rows: list[Any]) -> None:
+        self._names, self._rows = [method.name for method in app.operations], rows
+
+    def acknowledged(self, name: str) -> list[MadeCall]:
+        """The calls of a method that returned."""
+        return self._with(name, Outcome.OK)
+
+    def unknown(self, name: str) -> list[MadeCall]:
+        """The calls of a method that got no answer. Each may have taken effect."""
+        return self._with(name, Outcome.INFO)
+
+    def _with(self, name: str, outcome: Outcome) -> list[MadeCall]:
+        if name not in self._names:
+            raise unknown("operation", str(name), self._names)
+        return [MadeCall(*row[2:]) for row in self._rows if row[:2] == [name, outcome.value]]
+
+
+def calls_by_key(app: Application, operations: Iterable[Operation]) -> dict[Value, Value]:
+    """The rows for :class:`Calls`. Attempts with the same unique argument are one call."""
+    keys: dict[Value, dict[object, Value]] = {}
+    prepared = set()
+    for made in sorted(operations, key=lambda made: made.index):
+        call, method = made.call, app.methods[made.call.f]
+        if method is app.set_up and made.outcome is Outcome.OK and call.key not in keys:
+            prepared.add(call.key)
+        elif method in app.operations:
+            rows, identity = keys.setdefault(call.key, {}), call if method.unique else made.index
+            if made.outcome is not Outcome.FAIL:
+                row = (method.name, made.outcome.value, call.value, made.result)
+                rows[identity] = row if made.outcome is Outcome.OK else rows.get(identity, row)
+    return {
+        key: (*rows.values(),) for key, rows in keys.items() if key in prepared or not app.set_up
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class WithCalls:
+    """A client that sends each rule the calls of its key. So the history need not repeat them."""
+
+    client: Client
+    calls: dict[Value, Value]
+
+    async def await_started(self) -> None:
+        """Waits until the client can send a call."""
+        await ClientTraits.of(self.client).await_started()
+
+    async def invoke(self, call: Call, timeout_s: float) -> Completion:
+        """Evaluates a rule."""
+        return await self.client.invoke(replace(call, value=self.calls[call.key]), timeout_s)
+
+    async def close(self) -> None:
+        """Closes the client."""
+        await self.client.close()
+
+
+async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:
+    """Calls a rule, which is a bound method. Waits only if it is a coroutine.
+
+    Raises:
+        Failed: the rule has a mistake. Any other exception means that the system gave no answer.
+    """
+    code = inspect.unwrap(rule).__code__
+    place = f"({code.co_filename.rpartition('/')[2]}, line {code.co_firstlineno})"
+    try:
+        holds = rule(key, Calls(app, rows))
+        holds = await holds if inspect.iscoroutinefunction(rule) else holds
+    except (AssertionError, UsageError, *_SUSPECT) as error:
+        _, *inner = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
+        marked = (getattr(rule.__self__, method.name) for method in (*app.queries, *app.operations))
+        if any(inspect.unwrap(method).__code__ in inner for method in marked):
+            raise  # As during the load, a query may assert that its request succeeded.
+        if isinstance(error, AssertionError):
+            return (*await explain(error),)
+        if isinstance(error, UsageError) or inner[-1].co_filename == code.co_filename:
+            raise Failed(MISTAKE + raised(error, inspect.unwrap(rule))) from None
+        raise
+    if holds is False:
+        return (*Failure(f"its condition {place}"),)
+    if holds is not True and not (holds is None and can_raise(rule)):
+        words = f"the result {holds!r:.60} {place}. Use assert, or return True or False"
+        raise Failed(MISTAKE + words)
+    return True
+
+
+def at_once(evaluation: Coroutine[Any, Any, Value]) -> Any:
+    """The result of a coroutine that never waits. The user's code may run its own event loop."""
+    try:
+        evaluation.send(None)
+    except StopIteration as end:
+        return end.value
+    raise UsageError("A rule that waits must be declared with async def.")
