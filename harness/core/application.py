@@ -169,7 +169,7 @@ class Application:
         if not self.checks:
             yield (
                 f"{self.name} has nothing to check. Add @harness.query(invariant=FUNCTION) to a "
-                "method that reads, a rule with @harness.eventually, or the attribute model = CLASS."
+                "method that reads, a rule with @harness.eventually, or model = CLASS."
             )
         for it in self.methods.values():
             it.call("", Random(0))

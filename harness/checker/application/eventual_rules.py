@@ -54,8 +54,9 @@ class EventualRuleCheck:
         if failed:
             waited_ns = max(look.start for look in failed) - looks[0].start
             if max(_progress(looks)) > looks[0].start + (1 - STILL) * waited_ns:
+                behind = counted(len({look.call.key for look in failed}), "key")
                 unknown = (
-                    f"after {show_ms(waited_ns)}, {counted(len({f.call.key for f in failed}), 'key')} "
+                    f"after {show_ms(waited_ns)}, {behind} "
                     "did not satisfy a rule, but the system was still making progress. Raise "
                     "--recovery-timeout, or lower --rate"
                 )
