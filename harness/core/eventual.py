@@ -13,10 +13,9 @@ from typing import Any
 
 from harness.core.application import MISTAKE, Application, can_raise, raised
 from harness.core.assertions import Failure, explain
+from harness.core.client_wrapper import ClientWrapper
 from harness.core.errors import Failed, UsageError, unknown
 from harness.core.operations import Call, Completion, Operation, Outcome
-from harness.core.protocols import Client
-from harness.core.traits import ClientTraits
 from harness.core.values import Value
 
 LAST = "last"
@@ -72,23 +71,14 @@ def calls_by_key(app: Application, operations: Iterable[Operation]) -> dict[Valu
 
 
 @dataclass(frozen=True, slots=True)
-class WithCalls:
+class WithCalls(ClientWrapper):
     """A client that sends each rule the calls of its key. So the history need not repeat them."""
 
-    client: Client
     calls: dict[Value, Value]
-
-    async def await_started(self) -> None:
-        """Waits until the client can send a call."""
-        await ClientTraits.of(self.client).await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Evaluates a rule."""
         return await self.client.invoke(replace(call, value=self.calls[call.key]), timeout_s)
-
-    async def close(self) -> None:
-        """Closes the client."""
-        await self.client.close()
 
 
 async def evaluate(app: Application, rule: Any, key: Value, rows: Any) -> Value:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
+from harness.core.client_wrapper import ClientWrapper
 from harness.core.operations import Call, Completion
-from harness.core.protocols import Client
 from harness.core.steps import as_steps
-from harness.core.traits import ClientTraits
 from harness.core.transactions import APPEND, SELECT, TXN
 from harness.core.values import EXACT, Value
 from harness.engine.clients import MakeClient
@@ -18,20 +17,15 @@ STRIDE = 10**8
 
 
 @dataclass(frozen=True, slots=True)
-class FreshKeys:
+class FreshKeys(ClientWrapper):
     """A client that adds an ending to every key: ``k1`` becomes ``k1-5f0a91c2``.
 
     The keys of transactions are numbers, so it adds ``offset`` to them. It also adds ``offset`` to
     the values of their registers, because otherwise a predicate would match rows of earlier runs.
     """
 
-    client: Client
     ending: str
     offset: int
-
-    async def await_started(self) -> None:
-        """Waits until the client can send a call."""
-        await ClientTraits.of(self.client).await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call, with the ending added to its key."""
@@ -42,10 +36,6 @@ class FreshKeys:
             return Completion(done.outcome, steps, done.error, done.node, done.position)
         named = call if call.key is None else Call(call.f, f"{call.key}{self.ending}", call.value)
         return await self.client.invoke(named, timeout_s)
-
-    async def close(self) -> None:
-        """Closes the client. May be called again."""
-        await self.client.close()
 
 
 def with_fresh_keys(client: MakeClient, seed: int | None = None) -> MakeClient:
