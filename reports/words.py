@@ -213,6 +213,8 @@ def spec_command(spec: RunSpec) -> str:
         value = getattr(spec, declared.name)
         if option is None:
             continue
+        if declared.name == "nodes" and spec.services and "nodes" not in spec.given:
+            continue
         if declared.name == "nodes" and spec.names:
             value = ",".join(spec.names)
         if declared.name == "nemeses":

@@ -14,6 +14,7 @@ import click
 
 from harness.cli.run import run_command
 from harness.cli.suite import OF_THE_SYSTEM, suite_command
+from harness.core.services import MOST_NODES
 from harness.runs.plan.config import FILE, KEYS, SUITE_LISTS
 from harness.runs.plan.options import FIELDS, TYPES, option_of
 
@@ -52,10 +53,18 @@ def schema() -> Mapping[str, Any]:
         if isinstance(it, click.Option) and it.name not in ("help", *OF_THE_SYSTEM)
         for flag in it.opts
     }
+    service = {
+        "command": {"type": "string", "description": "Starts one node of the service."},
+        "nodes": {"type": "integer", "minimum": 1, "maximum": MOST_NODES},
+        "after": {**TEXTS, "description": "The services that start before this one."},
+    }
+    services = {"type": "object", "additionalProperties": _object(service)}
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": FILE,
-        **_object({name: _object(found) for name, found in tables.items()}),
+        **_object(
+            {name: _object(found) for name, found in tables.items()} | {"services": services}
+        ),
     }
 
 

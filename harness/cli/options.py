@@ -33,9 +33,18 @@ GROUPS = {
         *("hosts", "unit", "pid_file", "start_command", "ssh", "kubernetes", "namespace"),
         *("kubectl", "agent_image", "agent_namespace", "yes"),
     ),
-    "Faults": ("intensity", "settled", "actions", "rejoin", "data", "branches", "firewall"),
+    "Faults": (
+        "intensity",
+        "settled",
+        "trusted",
+        "actions",
+        "rejoin",
+        "data",
+        "branches",
+        "firewall",
+    ),
     "Clients and load": (
-        *("concurrency", "client_processes", "rate", "burst"),
+        *("entry", "concurrency", "client_processes", "rate", "burst"),
         *("operation_timeout_s", "host_network"),
     ),
     "Transactions": (

@@ -10,7 +10,7 @@ from typing import Any
 from harness.core.faults import FaultStep
 from harness.core.isolation import ASKABLE, ISOLATION_LEVELS, level_words
 from harness.core.operations import Call
-from harness.core.services import Service
+from harness.core.services import Service, entry_nodes
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES
 
 REFERENCE = "raft"
@@ -243,6 +243,15 @@ class RunSpec:
     """The nodes' names, if they are not ``n1 … nN``."""
     services: tuple[Service, ...] = field(default=(), kw_only=True, repr=False)
     """Each node is in one of them. Empty if all nodes are alike."""
+    entry: tuple[str, ...] = _named(
+        (),
+        "--entry",
+        "The services that clients call. Default: those that answer the client.",
+        joined=True,
+    )
+    trusted: tuple[str, ...] = _named(
+        (), "--trusted", "Services whose disks are not tested, such as db,cache.", joined=True
+    )
     concurrency: int = _field(10, "--concurrency", "The number of clients.", least=1, most=500)
     client_processes: int = _named(
         0,
@@ -374,6 +383,11 @@ class RunSpec:
         return self.names or node_names(self.nodes)
 
     @property
+    def called_nodes(self) -> tuple[str, ...]:
+        """The nodes that clients call."""
+        return entry_nodes(self.services) or self.node_names
+
+    @property
     def name(self) -> str:
         """The name of the run's folder, made of its workload and its faults."""
         nemeses = "+".join(item.replace(":", "-") for item in self.asked_nemeses) or "none"
@@ -467,11 +481,17 @@ class Plan:
             object.__setattr__(self, "simulated", True)
 
     @property
+    def called_nodes(self) -> tuple[str, ...]:
+        """The nodes that clients call."""
+        return entry_nodes(self.spec.services) or self.nodes
+
+    @property
     def clients(self) -> tuple[str, ...]:
         """The own node of each client thread."""
         if self.script is not None:
             return self.script.clients
-        return tuple(self.nodes[it % len(self.nodes)] for it in range(self.spec.concurrency))
+        nodes = self.called_nodes
+        return tuple(nodes[thread % len(nodes)] for thread in range(self.spec.concurrency))
 
     @property
     def follows(self) -> bool:

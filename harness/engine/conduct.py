@@ -18,7 +18,7 @@ from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import services
 from harness.core import findings
 from harness.core.calls import CALLS, TrapsCalls
-from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections, ServerSpec
+from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
 from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
@@ -50,6 +50,7 @@ from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
+from harness.engine.launch import launch_all
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
 from harness.engine.process_watch import ProcessWatch, timing_logs
@@ -368,7 +369,7 @@ async def _final_reads(
         target,
         run.workload,
         journal,
-        plan.nodes,
+        plan.called_nodes,
         plan.spec.operation_timeout_s,
         exact=style.exact and isinstance(run.workload, Scripted),
         everywhere=weaker or style.reads_everywhere,
@@ -424,15 +425,7 @@ async def start(
     Raises:
         NodeFailure: a server exited, or not all servers serve within ``limit_s``.
     """
-
-    async def launch(node: str) -> None:
-        is_external = isinstance(target, ExternalContainers)  # Such servers have their own command.
-        server = ServerSpec(()) if is_external else target.server(cluster.place(node))
-        await cluster.processes.launch(node, server)
-
-    async with task_group() as group:
-        for node in cluster.nodes:
-            group.create_task(launch(node))
+    await launch_all(cluster, target, limit_s, note)
     async with task_group() as group:
         watch = group.create_task(_fail_if_server_exits(cluster))
         await await_ready(cluster, target, limit_s, note)
@@ -495,7 +488,7 @@ async def _load(
             timeout_s=spec.operation_timeout_s,
             stride=len(nodes),
             pairs=pairs,
-            route=Route(node, run.plan.nodes) if run.style.routes else None,
+            route=Route(node, run.plan.called_nodes) if run.style.routes else None,
             only_reads=(lambda _: False) if is_scripted else injector.only_reads,
             is_avoided=injector.is_avoided,
         )

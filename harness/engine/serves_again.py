@@ -19,6 +19,7 @@ from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import Workload
 from harness.core.run import RunRecord
+from harness.core.services import called_nodes
 from harness.core.units import SECOND, show_ms
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.clients import MakeClient, perform
@@ -59,7 +60,7 @@ class ServesAgain:
     async def _unserved(self, service: Service) -> dict[str, str]:
         """Waits until as many nodes serve as before. Else returns the errors of stuck nodes."""
         journal, faults = self.injector.journal, self.injector.records.values()
-        nodes, equals = self.injector.cluster.nodes, service.equals(faults)
+        nodes, equals = called_nodes(self.injector.cluster), service.equals(faults)
         healed_ns = max((it.ended_ns or 0 for it in faults), default=0)
         healed_ns = max(healed_ns, service.calls[-1].start - SECOND)
         last = {node: service.served(service.at(node)[-1:]) for node in nodes}
@@ -113,7 +114,7 @@ class ServesAgain:
         return done
 
     async def _failure(self, kind: str, errors: dict[str, str]) -> CheckResult:
-        first, some = next(iter(errors)), len(errors) < len(self.injector.cluster.nodes)
+        first, some = next(iter(errors)), len(errors) < len(called_nodes(self.injector.cluster))
         what = f"{', '.join(errors)} served no" if some else "no node served a"
         problem = f"{what} {kind} ({first}: {errors[first]})"
         now, processes = self.injector.journal.now(), self.injector.cluster.processes

@@ -12,6 +12,7 @@ from harness.analysis.crash_log import fatal_line, lines_since, quoted
 from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import Target
+from harness.core.services import called_nodes
 from harness.engine.views import view_of
 
 NOTE_S = 5.0
@@ -46,7 +47,7 @@ async def await_ready(
     except NodeFailure as failure:
         if words := await ports.mismatch():
             raise NodeFailure(f"{words} So {failure}") from None
-        first = cluster.nodes[0]
+        first = called_nodes(cluster)[0]
         if not ports.called and (found := await ports.listening(first)):
             raise NodeFailure(f"{first} listens on {_listed(found)}, but {failure}") from None
         raise

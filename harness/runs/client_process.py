@@ -41,6 +41,9 @@ class _Cluster:
         self.nodes, self.runtime, self.hidden = set_up.plan.nodes, set_up.runtime, set_up.hidden
         if set_up.host_network is not None:
             self.client_network = SimpleNamespace(loop=asyncio.get_running_loop())
+        self.request = SimpleNamespace(
+            target=SimpleNamespace(node_services=set_up.plan.spec.services)
+        )
         self._harness, self._lock = harness, threading.Lock()
 
     def ask(self, question: Callable[[Cluster], object]) -> Any:

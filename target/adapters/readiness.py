@@ -9,6 +9,7 @@ from typing import TypeAlias
 from harness.core.cluster import Cluster, last_lines
 from harness.core.errors import NodeFailure
 from harness.core.protocols import HasLeader, NodeStatus
+from harness.core.services import called_nodes
 
 POLL_S = 0.05
 FIRST_POLL_S = 0.004
@@ -82,8 +83,8 @@ def no_common_leader(statuses: Mapping[str, NodeStatus], reason: str) -> str:
 
 
 async def running_nodes(cluster: Cluster) -> list[str]:
-    """The nodes whose server runs and is not paused."""
-    states = {node: await cluster.processes.state(node) for node in cluster.nodes}
+    """The nodes that clients call, and whose server runs and is not paused."""
+    states = {node: await cluster.processes.state(node) for node in called_nodes(cluster)}
     return [node for node, it in states.items() if it.state == "running"]
 
 

@@ -16,10 +16,12 @@ from typing import Any
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
+from harness.core.service_commands import as_server
 from harness.runs.plan import plugins
 from harness.runs.plan.conflicts import DETAILS, STARTS, Conflict, has_own_client
 from harness.runs.plan.options import FIELDS, spec_from, texts
 from harness.runs.plan.plugins import names_an_application
+from harness.runs.plan.services import with_server
 from harness.runs.terminal import terminal
 from harness.target.adapters.sql.url import without_password
 
@@ -33,7 +35,7 @@ _LONG_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+
 _OF_TARGET = (
     *STARTS,
     *chain(*DETAILS.values()),
-    *("upgrade", "rejoin", "data", "maelstrom", "nodes", "ready_timeout"),
+    *("upgrade", "rejoin", "data", "maelstrom", "nodes", "entry", "trusted", "ready_timeout"),
 )
 PLACES = {
     **{name: (f"target.{name}",) for name in (it.replace("_", "-") for it in _OF_TARGET)},
@@ -133,7 +135,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
     Raises:
         UsageError: as for :func:`read_run`.
     """
-    own = {name.replace("-", "_"): it for name, it in options.items()}
+    own = {name.replace("-", "_"): it for name, it in with_server(options).items()}
     file = {name.replace("-", "_"): it for name, it in read_run(default_file()).items()}
     if own.get("client") or own.get("sql"):
         file = {name: it for name, it in file.items() if name not in CALLS}
@@ -149,7 +151,7 @@ def with_file(options: Mapping[str, Any]) -> dict[str, Any]:
             # The file's workload, nodes and runtime would not fit this other system.
             return own
         unused = chain(*(details for name, details in DETAILS.items() if not own.get(name)))
-        dropped = (*STARTS, "upgrade", "rejoin", "data", "yes", *unused)
+        dropped = (*STARTS, "upgrade", "rejoin", "data", "entry", "trusted", "yes", *unused)
         file = {name: it for name, it in file.items() if name not in dropped}
     return overridden(file, own)
 
@@ -218,6 +220,8 @@ def of_a_run(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _in_words(key: str, value: Any) -> str:
+    if key == "services":
+        key, value = "target.server", as_server(value)
     text = ",".join(map(str, value)) or "none" if isinstance(value, list) else str(value)
     if KEYS[key] in ("sql", "sql-replica"):
         text = without_password(text)
@@ -269,16 +273,16 @@ def _suite(tables: Mapping[str, Any], path: Path) -> Mapping[str, Any]:
 
 def _entries(tables: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     for name, table in tables.items():
-        if isinstance(table, Mapping):
+        if isinstance(table, Mapping) and name != "services":
             yield from ((f"{name}.{key}", value) for key, value in table.items())
         else:
             yield name, table
 
 
 def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[str, Any]]:
-    for key, value in entries:
+    for key, value in with_server(dict(entries), "target.server").items():
         if key not in KEYS:
-            raise UsageError(f"{path}: {unknown('key', key, KEYS)}")
+            raise UsageError(f"{path}: {unknown('key', key, [*KEYS, 'services'])}")
         is_path = key in PATHS or (KEYS[key] == "embedded" and plugins.names_a_class(str(value)))
         if is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
             value = str(path.parent / str(value))

@@ -75,6 +75,7 @@ def check_options(spec: RunSpec) -> None:
         given.discard("containers")  # It only chooses among the containers of a Pod.
     if spec.is_embedded:
         _check_embedded(spec, given)
+    _check_services(spec, given)
     for group, why in ONE_OF:
         for one, other in combinations((it for it in group if it in given), 2):
             raise Conflict.of(one, other, why)
@@ -98,6 +99,18 @@ def check_options(spec: RunSpec) -> None:
         raise Conflict(f"{FLAGS[name]} needs --runtime vm. Pass it, or remove {FLAGS[name]}.", name)
     if spec.maelstrom and spec.runtime not in ("auto", "maelstrom"):
         raise Conflict.of("runtime", "maelstrom", "both say where the nodes run")
+
+
+def _check_services(spec: RunSpec, given: set[str]) -> None:
+    if not (spec.services or (spec.compose and (spec.client or spec.sql))):
+        for name in sorted(given & {"entry", "trusted"}):
+            needed = "[services.NAME], or --compose with your own client"
+            raise Conflict(f"{FLAGS[name]} needs {needed}. Remove it.", name)
+    if spec.services and spec.server:
+        for name in sorted(given & {"nodes", "upgrade", "rejoin", *DETAILS}):
+            raise Conflict(f"{FLAGS[name]} does not work with [services.NAME]. Remove it.", name)
+        if not (spec.client or spec.sql):
+            raise UsageError("The services have no client. Pass --client FILE.py or --sql URL.")
 
 
 def _check_embedded(spec: RunSpec, given: set[str]) -> None:

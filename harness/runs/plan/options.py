@@ -18,10 +18,12 @@ from harness.core.application import is_application
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import OTHER_NAMES
 from harness.core.plan import Option, RunSpec
+from harness.core.service_commands import service_commands
 from harness.core.transactions import LIST_APPEND
 from harness.core.units import parse_time
 from harness.runs.plan import plugins
 from harness.runs.plan.hosting import is_unmanaged
+from harness.runs.plan.services import with_server, with_services
 from harness.runs.plan.user_files import learn_secrets
 from harness.target.adapters.custom.user_client import has_only_transactions
 from harness.target.adapters.sql.url import without_password
@@ -63,7 +65,7 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
     """
     known = {flag.removeprefix("--").replace("-", "_"): it for flag, it in FIELDS.items()}
     values: dict[str, Any] = {}
-    for name, value in options.items():
+    for name, value in with_server(options).items():
         field = known.get(name.replace("-", "_"))
         if field is None:
             raise unknown("option", name, known)
@@ -84,6 +86,8 @@ def spec_from(options: Mapping[str, Any]) -> RunSpec:
         values = {**defaults, **values}
         spec = RunSpec(**values, given=given)
     learn_secrets(spec)  # An error in the user's files may quote them.
+    if commands := service_commands(spec.server):
+        spec = with_services(spec, [*commands])
     spec = _with_defaults(_with_application(spec))
     if not spec.time_limit_s:
         raise UsageError("--time-limit must be more than 0")

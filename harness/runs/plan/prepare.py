@@ -53,7 +53,7 @@ class SystemRun(PreparedRun):
             return None
         spec, client = self.plan.spec, partial(self.client, cluster)
         timeout_s, rng = spec.operation_timeout_s, derive(spec.seed, "rehearsal")
-        return Rehearsal(self.system.application, client, cluster.nodes, timeout_s, rng)
+        return Rehearsal(self.system.application, client, self.plan.called_nodes, timeout_s, rng)
 
     @cached_property
     def _clients(self) -> MakeClient:

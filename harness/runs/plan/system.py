@@ -58,6 +58,7 @@ from harness.runs.plan.transaction_options import check_isolation, isolation_not
 from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.application import client_class
+from harness.target.adapters.custom.target import CustomTarget
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.embedded.proxy import embedded
 from harness.target.adapters.sql.application import ApplicationTarget
@@ -192,6 +193,8 @@ class System(Hosting):
             options = embedded(options, self._own_caller, is_sql=self.client is ClientKind.SQL)
         self.callable = options.client
         target: Target = kind(options)
+        if spec.services:
+            cast(CustomTarget, target).node_services = spec.services
         check_isolation(spec, target, model)
         if (spec.actions or spec.rejoin) and not operator_of(target):
             flag = "--actions" if spec.actions else "--rejoin"

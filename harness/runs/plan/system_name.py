@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
+from harness.core.service_commands import service_commands
 from harness.sql.dialects import dialect_of_url
 from harness.target.adapters.custom.command_line import words_of
 
@@ -38,6 +39,11 @@ def _candidates(spec: RunSpec) -> Iterator[str]:
         yield Path(spec.kubernetes or spec.pid_file).stem
     elif spec.kubernetes or spec.unit:
         yield Path(spec.kubernetes).name or spec.unit.removesuffix(".service")
+    elif commands := service_commands(spec.server):
+        # No single service stands for the system, unless all run the same program.
+        first, *others = ([*_of_command(*words_of(command))] for command in commands.values())
+        yield from (name for name in first if all(name in names for names in others))
+        yield Path(spec.client.partition(":")[0]).resolve().parent.name
     elif spec.server:
         yield from _of_command(*words_of(spec.server))
     elif spec.containers:

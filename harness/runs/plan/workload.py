@@ -37,7 +37,7 @@ def make_workload(spec: RunSpec, target: Target | None = None) -> Workload:
     lacking = kind.functions - functions
     shape = spec.txn_length, spec.txn_keys, spec.txn_contention, spec.txn_reads
     short_keys = TargetTraits.of(target).short_keys
-    options = WorkloadOptions(spec.node_names, spec.concurrency, lacking, *shape, short_keys)
+    options = WorkloadOptions(spec.called_nodes, spec.concurrency, lacking, *shape, short_keys)
     made: Workload = kind(derive(spec.seed, f"workload/{spec.workload_name}"), options)
     try:
         if made.model is not None and made.model not in TRANSACTION_MODELS:

@@ -54,6 +54,7 @@ def unless_given(spec: RunSpec, **values: Any) -> RunSpec:
 def has_fixed_nodes(spec: RunSpec, system: System) -> bool:
     """Whether the user or the system decides the number of nodes."""
     is_given = "nodes" in spec.given or spec.is_embedded or len(spec.election_timeout_ms) > 2
+    is_given = is_given or bool(spec.services)
     return is_given or system.finds_nodes or system.servers.outlive_run or spec.is_remote
 
 

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from contextlib import suppress
 
 from harness.core.cluster import Cluster
+from harness.core.services import called_nodes
 from harness.core.user_code import Mistake, is_raised_by_user, is_typo, mistake, place_of
 
 CLIENT_LOG = "client-log.txt"
@@ -53,7 +54,7 @@ class ClientErrors:
             self._mistake = mistake(error, HAS_A_MISTAKE)
         elif is_untried and isinstance(error, _SUSPECT) and is_raised_by_user(error):
             (nodes := self._suspects[f])[node] += 1
-            if nodes.total() >= _TRIES and len(nodes) == len(cluster.nodes):
+            if nodes.total() >= _TRIES and len(nodes) == len(called_nodes(cluster)):
                 self._mistake = mistake(error, f"The client's {f} fails at every node")
 
     def raise_mistake(self) -> None:

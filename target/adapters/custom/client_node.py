@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import OR_PEER
+from harness.core.services import called_nodes, service_names, services_of
 
 T = TypeVar("T")
 
@@ -57,14 +58,16 @@ class Node:
         return found
 
     def peer(self, name: str) -> Node:
-        """Another node of the cluster.
+        """Another node of the cluster, or the first node of a service.
 
         Raises:
             UsageError: there is no such node.
         """
-        if name not in self._cluster.nodes:
-            raise unknown("node", name, self._cluster.nodes)
-        return Node(name, self._cluster, self.isolation)
+        known = {service.name: service.nodes[0] for service in services_of(self._cluster)}
+        known |= {node: node for node in all_nodes(self._cluster)}
+        if name not in known:
+            raise unknown("node", name, known)
+        return Node(known[name], self._cluster, self.isolation)
 
     def named_by(self, host: str) -> str:
         """The node that answers at a host name or address, as it is recorded in the history."""
@@ -106,6 +109,10 @@ class Node:
                 )
             private_nodes[self] = None
         addresses = dict(self._cluster.addresses)
+        for service in services_of(self._cluster):
+            if self.name in service.nodes:
+                nodes = called_nodes(self._cluster) if service.serves_clients else service.nodes
+                addresses = {node: addresses[node] for node in nodes}
         return [addresses.pop(self.name), *addresses.values()]
 
     def note_connection(self, host: object) -> None:
@@ -146,15 +153,20 @@ async def on_loop(loop: asyncio.AbstractEventLoop | None, act: Callable[[], Awai
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work(), loop))
 
 
+def all_nodes(cluster: Cluster) -> tuple[str, ...]:
+    """The nodes of all services, even if ``cluster`` is the view of one."""
+    return tuple(service_names(services_of(cluster))) or cluster.nodes
+
+
 def node_of(answer: str, cluster: Cluster) -> str | None:
     """Finds the node that a client has named. None if it did not name exactly one node.
 
     The answer may contain the name of the node, a part of its name (``a`` means the container
     ``shop_a_1``), or its address.
     """
-    if answer in cluster.nodes:
+    if answer in (nodes := all_nodes(cluster)):
         return answer
     parts = answer.replace("/", " ").replace(":", " ").split()
-    named = [it for it in cluster.nodes if it in parts or cluster.addresses[it] in parts]
-    named = named or [it for it in cluster.nodes if {*parts} & {*re.split(r"[-_.]", it)}]
+    named = [it for it in nodes if it in parts or cluster.addresses[it] in parts]
+    named = named or [it for it in nodes if {*parts} & {*re.split(r"[-_.]", it)}]
     return named[0] if len(named) == 1 else None

@@ -7,6 +7,9 @@
 all nodes. Instead of the port, you can give the text for each node. For example,
 ``{nodes:{node}=http://{address}:2380}`` becomes
 ``n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380``.
+
+In the command of a service, these placeholders mean its own nodes. ``{db:5432}`` lists the nodes of
+the service ``db``, and ``{db}`` is the address of the first one.
 """
 
 from __future__ import annotations
@@ -14,7 +17,8 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
@@ -24,12 +28,13 @@ from harness.core.errors import UsageError
 from harness.core.operators import COMMAND
 from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
+from harness.core.service_commands import service_commands
+from harness.core.services import Service, service_names
 from harness.target.adapters.custom.client_node import Node
 
-_SIMPLE = r"\{(node|index|address|home|data)\}"
-_LIST = re.compile(r"\{(peers|nodes):((?:[^{}]|\{[^{}]*\})+)\}")
+_EACH = r":((?:[^{}]|\{[^{}]*\})+)\}"
+_LIST = re.compile(r"\{(peers|nodes)" + _EACH)
 _PORT = re.compile(r"\{(address|nodes):(\d+)\}")
-_KNOWN = "{node}, {index}, {address}, {home}, {data}, {peers:PORT}, {nodes:PORT}"
 _VARIABLE = re.compile(r"[A-Za-z_]\w*=")
 
 ANY_PLACE = Place("n1", {"n1": "127.0.0.1"}, "", "", "")
@@ -53,11 +58,15 @@ def words_of(command: str) -> list[str]:
     return [_found(first) if "/" in first else first, *map(_found, others)]
 
 
-def needs_of(command: str) -> tuple[tuple[Program], tuple[str, ...]]:
-    """The program of a server's command, and the folders of the files that it names."""
+def needs_of(command: str) -> tuple[tuple[Program, ...], tuple[str, ...]]:
+    """The programs of a server's command, and the folders of the files that it names."""
     words = words_of(command)
     files = (Path(it) for it in words if Path(it).is_absolute())
-    return (Program(words[0], ""),), tuple({str(it.parent) for it in files if it.is_file()})
+    commands = service_commands(command).values() or [command]
+    programs = tuple(
+        Program(name, "") for name in dict.fromkeys(words_of(one)[0] for one in commands)
+    )
+    return programs, tuple({str(it.parent) for it in files if it.is_file()})
 
 
 def can_find_peers(command: str) -> bool:
@@ -103,7 +112,16 @@ def expand(command: str, place: Place) -> tuple[str, ...]:
     Raises:
         UsageError: there is an unknown placeholder.
     """
-    return _expanded(words_of(command), place)
+    commands = service_commands(command)
+    own = (commands[service] for service in commands if place.node in service.nodes)
+    return _expanded(words_of(next(own, command)), place, commands)
+
+
+def check_placeholders(command: str) -> None:
+    """Raises UsageError for an unknown placeholder, before there are nodes."""
+    nodes = service_names(service_commands(command)) or ANY_PLACE.addresses
+    for node in nodes:
+        expand(command, replace(ANY_PLACE, node=node, addresses=dict.fromkeys(nodes, "127.0.0.1")))
 
 
 def expand_rejoin(command: str, place: Place) -> ServerSpec:
@@ -121,31 +139,39 @@ def expand_rejoin(command: str, place: Place) -> ServerSpec:
     return ServerSpec(argv, dict(it.split("=", 1) for it in variables))
 
 
-def _expanded(words: list[str], place: Place) -> tuple[str, ...]:
+def _expanded(
+    words: list[str], place: Place, services: Collection[Service] = ()
+) -> tuple[str, ...]:
+    groups = {service.name: service.nodes for service in services}
+    own = next((nodes for nodes in groups.values() if place.node in nodes), (*place.addresses,))
+    lists = {**groups, "nodes": own, "peers": [node for node in own if node != place.node]}
     about = {
         node: {
+            **{name: place.addresses[members[0]] for name, members in groups.items()},
             "node": node,
             "index": str(number),
-            "address": address,
+            "address": place.addresses[node],
             "home": place.home,
             "data": f"{place.home}/data",
         }
-        for number, (node, address) in enumerate(place.addresses.items(), start=1)
+        for nodes in (own, *groups.values())
+        for number, node in enumerate(nodes, start=1)
     }
 
     def listed(match: re.Match[str]) -> str:
         each = match[2] if not match[2].isdigit() else f"{{address}}:{match[2]}"
-        meant = [node for node in about if match[1] == "nodes" or node != place.node]
-        return ",".join(_filled(each, about[node]) for node in meant)
+        return ",".join(_filled(each, about[node]) for node in lists[match[1]])
 
-    return tuple(_filled(_LIST.sub(listed, word), about[place.node]) for word in words)
+    pattern = re.compile(rf"\{{({'|'.join(lists)}){_EACH}")
+    return tuple(_filled(pattern.sub(listed, word), about[place.node]) for word in words)
 
 
 def _filled(text: str, values: Mapping[str, str]) -> str:
-    filled = re.sub(_SIMPLE, lambda match: values[match[1]], text)
+    filled = re.sub(r"\{([\w-]+)\}", lambda match: values.get(match[1], match[0]), text)
     strange = re.search(r"\{[a-z]+(:[^}]*)?\}", filled)
     if strange:
-        raise UsageError(f"unknown placeholder {strange[0]} (there are: {_KNOWN})")
+        known = ", ".join(f"{{{name}}}" for name in (*values, "peers:PORT", "nodes:PORT"))
+        raise UsageError(f"unknown placeholder {strange[0]} (there are: {known})")
     return filled
 
 

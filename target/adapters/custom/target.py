@@ -18,6 +18,7 @@ from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Compl
 from harness.core.operators import NAME_LEADER, TRANSFER
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
+from harness.core.services import Service, called_nodes
 from harness.core.settings import Settings
 from harness.core.steps import only_reads
 from harness.core.tasks import task_group
@@ -33,7 +34,7 @@ from harness.target.adapters.custom.client_settings import (
     settings_of_program,
 )
 from harness.target.adapters.custom.command_line import (
-    ANY_PLACE,
+    check_placeholders,
     expand,
     needs_of,
     offer_other_commands,
@@ -127,6 +128,8 @@ class CustomTarget:
     """The client learns the level that ``--isolation`` asks for."""
     learned: Any = None
     """What a copy of this target in another process needs besides the options."""
+    node_services: tuple[Service, ...] = ()
+    """The services of the system. Empty if all nodes are alike."""
 
     def __init__(self, options: TargetOptions) -> None:
         """Takes the client from the options.
@@ -177,8 +180,7 @@ class CustomTarget:
         """Answers of ``leader()`` that do not name a node."""
         self._leader_error = "no node names one"
         if self._server:
-            # Reports an unknown placeholder early.
-            expand(self._server, ANY_PLACE)
+            check_placeholders(self._server)
         if options.server or (self._server and not self.programs):
             self.programs, self.folders = needs_of(self._server)
         offer_other_commands(self, options)
@@ -328,7 +330,7 @@ class CustomTarget:
             UsageError: the client has a mistake.
         """
         assert isinstance(self._client, type)
-        node = cluster.nodes[0]
+        node = called_nodes(cluster)[0]
         try:
             async with Instance(self._client, self._node(cluster, node)) as client:
                 await client.make()
@@ -362,14 +364,14 @@ class CustomTarget:
 
     async def client_settings(self, cluster: Cluster) -> Settings:
         """Asks a client of the first node what it asks of the system."""
-        node = cluster.nodes[0]
+        node = called_nodes(cluster)[0]
         if isinstance(self._client, type):
             return await settings_of_class(self._client, self._node(cluster, node))
         return settings_of_program(self._settings_answer or await self._ask_settings(cluster))
 
     async def _ask_settings(self, cluster: Cluster) -> Completion:
         """If the program answers, new processes get this request, which rarely needs a server."""
-        async with self._new_client(cluster, cluster.nodes[0]) as program:
+        async with self._new_client(cluster, called_nodes(cluster)[0]) as program:
             self._settings_answer = await program.invoke(SETTINGS, PROGRAM_S)
         self._pool.greeting = SETTINGS if program.answered else self._stateless_call()
         return self._settings_answer
@@ -475,7 +477,7 @@ class CustomTarget:
 
         The client's ``leader()`` returns a node's name or address, or True for the node itself.
         """
-        for node in cluster.nodes:
+        for node in called_nodes(cluster):
             if node not in self._leader_calls or self._leader_calls[node].done():
                 self._leader_calls[node] = asyncio.create_task(self._ask_leader(cluster, node))
         await asyncio.wait(self._leader_calls.values(), timeout=timeout_s)

@@ -15,6 +15,7 @@ from harness.core.errors import Failed, UsageError
 from harness.core.eventual import at_once, evaluate
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
+from harness.core.services import called_nodes
 from harness.core.values import Value, thaw
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import MISTAKES
@@ -178,7 +179,7 @@ class ApplicationTarget(SqlTarget):
     async def _problem(self, cluster: Cluster) -> str:
         if (found := await super()._problem(cluster)) or not self._needs_tables:
             return found
-        async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
+        async with SqlClient(self._database, cluster, called_nodes(cluster)[0]) as client:
             try:
                 session = await client.primary()
             except Failed as error:

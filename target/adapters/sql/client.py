@@ -15,6 +15,7 @@ from harness.core.isolation import SERIALIZABLE
 from harness.core.operations import CRITICAL, FIRST_FINAL, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.rng import derive
+from harness.core.services import called_nodes
 from harness.core.steps import only_reads
 from harness.core.timers import TimeLimit
 from harness.core.transactions import TXN
@@ -180,7 +181,7 @@ class SqlClient(Closing):
         if found := next(known, None):
             return found
         database, problem = self._database, "the database is read-only"
-        nodes = self._cluster.nodes if database.per_node else [self._node]
+        nodes = called_nodes(self._cluster) if database.per_node else [self._node]
         for node in sorted(nodes, key=lambda it: it != database.primary):
             if node in self._sessions:  # It may have been promoted since.
                 self._drop(self._sessions[node])
@@ -219,7 +220,9 @@ class SqlClient(Closing):
 
     def _name(self, session: Session) -> str:
         """The node that answers in a session. A single node has no peer but the replica."""
-        is_alone = len(self._cluster.nodes) == 1 and session is not self._sessions.get(REPLICA)
+        is_alone = len(called_nodes(self._cluster)) == 1 and session is not self._sessions.get(
+            REPLICA
+        )
         return self._node if is_alone else session.node.answering
 
     def _drop(self, session: Session) -> None:

@@ -7,6 +7,7 @@ from contextlib import AsyncExitStack, suppress
 
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed, UsageError
+from harness.core.services import called_nodes
 from harness.core.tasks import shielded
 from harness.core.verdict import Played
 from harness.sql.dialects import BEGIN
@@ -38,7 +39,7 @@ class _Player:
         self._own = {it.name: OwnTable(it) for it in script.tables}
 
     def _client(self) -> SqlClient:
-        return SqlClient(self._database, self._cluster, self._cluster.nodes[0])
+        return SqlClient(self._database, self._cluster, called_nodes(self._cluster)[0])
 
     async def difference(self, clients: AsyncExitStack) -> str:
         """The first difference between the database and the script. Empty if there is none."""
@@ -48,7 +49,7 @@ class _Player:
         sessions: dict[str, Session] = {}
         for name, server in {it.session: it.server for it in self._lines}.items():
             client = await clients.enter_async_context(self._client())
-            is_known = server in (REPLICA, *self._cluster.nodes)
+            is_known = server in (REPLICA, *called_nodes(self._cluster))
             sessions[name] = await (client.session(server) if is_known else client.primary())
             for own in self._own.values():
                 while not await own.is_at(sessions[name]):  # noqa: ASYNC110

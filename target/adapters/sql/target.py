@@ -14,6 +14,7 @@ from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, Failed, UsageError
 from harness.core.operations import FIRST_FINAL
 from harness.core.protocols import Client, TargetOptions
+from harness.core.services import called_nodes
 from harness.core.settings import Settings
 from harness.core.verdict import Played
 from harness.sql.dialects import ROLLBACK, dialect_of_url, level_name
@@ -130,14 +131,14 @@ class SqlTarget(CustomTarget):
         Raises:
             EnvironmentFailure: another run uses the database.
         """
-        node, timeout_s = cluster.nodes[0], self._options.operation_timeout_s
+        node, timeout_s = called_nodes(cluster)[0], self._options.operation_timeout_s
         return locked(partial(SqlClient, self._database, cluster, node), node, timeout_s)
 
     async def release_resources(self, cluster: Cluster) -> None:
         """Lets later runs replace the table, if the database still answers."""
         await asyncio.gather(*(it.close() for unused in self._connected.values() for it in unused))
         if self._schema.exists:
-            async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
+            async with SqlClient(self._database, cluster, called_nodes(cluster)[0]) as client:
                 with suppress(SqlError, Failed, UsageError, TimeoutError):
                     async with asyncio.timeout(self._options.operation_timeout_s):
                         session = await client.primary()
@@ -189,7 +190,7 @@ class SqlTarget(CustomTarget):
     async def client_settings(self, cluster: Cluster) -> Settings:
         """The versions and the primary's settings, and those of the user's class."""
         found: dict[str, str] = {}
-        async with SqlClient(self._database, cluster, cluster.nodes[0]) as client:
+        async with SqlClient(self._database, cluster, called_nodes(cluster)[0]) as client:
             with suppress(SqlError, Failed):
                 session = await client.primary()
                 found |= {"server": await _server(session), "driver": session.driver}

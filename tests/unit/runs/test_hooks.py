@@ -20,6 +20,7 @@ from harness.runs.plan.prepare import prepare
 ROOT = Path(__file__).parents[3]
 
 NO_HOOKS = {
+    "the services of a cluster": "target node_services",
     "Python and pytest": "F_SETSIG TCP_KEEPIDLE cache co_filename encoding errno fixturenames "
     "getuid ipv4_mapped memfd_create reason register_at_fork sched_getaffinity sched_setaffinity "
     "strerror",
