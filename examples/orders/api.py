@@ -3,7 +3,7 @@
 from uuid import uuid4
 
 import uvicorn
-from common import DEFECT, pool, provider, sql, valkey
+from common import DEFECT, pool, provider, sql, cache
 from starlette.applications import Starlette
 from starlette.responses import JSONResponse
 from starlette.routing import Route
@@ -34,11 +34,11 @@ def total(request):
     if DEFECT != "stale-cache":
         # The key only points to the entry. If a worker deletes it, a late fill is never read.
         entry = f"{key}:{uuid4().hex}"
-        key = valkey.set(key, entry, nx=True, get=True, ex=3600) or entry
-    if (paid := valkey.get(key)) is None:
+        key = cache.set(key, entry, nx=True, get=True, ex=3600) or entry
+    if (paid := cache.get(key)) is None:
         rows = sql("SELECT total FROM customers WHERE id = %s", customer)
         paid = rows[0][0] if rows else 0
-        valkey.set(key, paid, ex=3600)
+        cache.set(key, paid, ex=3600)
     return JSONResponse(int(paid))
 
 

@@ -20,7 +20,7 @@ pool = ConnectionPool(
     reconnect_timeout=2,
     open=True,
 )
-valkey = redis.Redis.from_url(f"redis://{os.environ['VALKEY']}", socket_timeout=5)
+cache = redis.Redis.from_url(f"redis://{os.environ['REDIS']}", socket_timeout=5)
 provider = urllib3.connection_from_url(
     f"http://{os.environ['PAYMENTS']}", maxsize=8, timeout=5, retries=False
 )

@@ -6,10 +6,10 @@ import time
 import dramatiq
 import psycopg
 import redis
-from common import DEFECT, provider, sql, valkey
+from common import DEFECT, provider, sql, cache
 from dramatiq.brokers.redis import RedisBroker
 
-broker = RedisBroker(client=valkey, middleware=[], heartbeat_timeout=2000, maintenance_chance=50000)
+broker = RedisBroker(client=cache, middleware=[], heartbeat_timeout=2000, maintenance_chance=50000)
 
 
 @dramatiq.actor(broker=broker)
@@ -26,9 +26,9 @@ def charge(order):
     if answer.status != 200:
         raise RuntimeError(f"The provider answered {answer.status}.")
     sql("UPDATE orders SET paid = true WHERE id = %s", order)
-    with valkey.lock(f"lock:{customer}", timeout=2, sleep=0.02):
+    with cache.lock(f"lock:{customer}", timeout=2, sleep=0.02):
         update_total(customer)
-        valkey.delete(f"total:{customer}")
+        cache.delete(f"total:{customer}")
         if DEFECT != "early-ack":
             acknowledge(order)
 
@@ -56,7 +56,7 @@ def acknowledge(order):
 
 def relay():
     """Sends each job again until it is acknowledged, because it may fail or get lost."""
-    if valkey.llen("dramatiq:default") < 50:
+    if cache.llen("dramatiq:default") < 50:
         for (order,) in sql(
             "UPDATE outbox SET due = now() + '3 s' WHERE id IN (SELECT id FROM outbox "
             "WHERE due <= now() ORDER BY due LIMIT 50 FOR UPDATE SKIP LOCKED) RETURNING id"

@@ -77,11 +77,11 @@ RUN = ("run", "--workload", "wallet.py", "--runtime", "none", *SHORT)
 @pytest.fixture(autouse=True)
 def _short_and_forgotten() -> Iterator[None]:
     """The load ends when the first threads have made enough calls, however busy the machine is."""
-    draw, made = ApplicationWorkload.next, Counter[int]()
+    draw, made = ApplicationWorkload.next, Counter[object]()
 
     def limited(workload: ApplicationWorkload, thread: int) -> object:
-        made[thread] += 1
-        return draw(workload, thread) if min(made[it] for it in range(3)) < 40 else None
+        made[workload, thread] += 1
+        return draw(workload, thread) if min(made[workload, it] for it in range(3)) < 40 else None
 
     with (
         patch.dict(operations._table),
@@ -335,3 +335,66 @@ def test_only_a_kill_empties_the_wallets_in_docker(tmp_path, image, nemesis) -> 
     )
     assert done.returncode == (nemesis == "kill"), done.stdout + done.stderr
     assert findings(tmp_path) <= {UNLIKE_THE_MODEL}
+
+
+RULE = """
+    @harness.eventually
+    def all_is_booked(self, key, calls):
+        spent = sum(call["amount"] for call in calls.acknowledged("transfer") if call.result)
+        assert self.members(key) <= 10 - spent
+"""
+
+
+@pytest.mark.parametrize("kind", ["class", "async", "program"])
+def test_an_eventual_rule_is_stored_for_the_check(tmp_path, server, kind) -> None:
+    (file := tmp_path / "wallet.py").write_text(file.read_text() + RULE)
+    edit(file, "10 - spent", "(-1 if key.startswith('k1-') else 10 - spent)")
+    if kind == "async":
+        edit(file, "def all_is", "async def all_is")
+    client = ("--client", f"{SERVER} call 127.0.0.1:{server.server_address[1]}")
+    with patch("harness.checker.application.eventual_rules.STILL", 0):
+        options = (*RUN, "--recovery-timeout", "2", *(client if kind == "program" else ()))
+        done = harness(*options, cwd=tmp_path)
+        assert done.returncode == 1, done.stdout + done.stderr
+        assert harness("check", "runs/latest", cwd=tmp_path).returncode == 1
+    results = load_run(tmp_path / "runs" / "latest").results
+    assert [found.key for result in results for found in result.anomalies] == ["k1"]
+
+
+TICKETS = """
+import harness
+
+class Tickets:
+    def __init__(self, db):
+        self.db = db
+
+    def set_up_cluster(self):
+        self.db.execute("CREATE TABLE IF NOT EXISTS tickets (id INT PRIMARY KEY, show TEXT)")
+
+    @harness.operation(ticket=harness.unique, retry=True)
+    def sell(self, show, ticket):
+        self.db.execute("INSERT INTO tickets VALUES (?, ?)", [ticket, show])
+
+    @harness.eventually
+    def all_are_sold(self, show, calls):
+        sold = self.db.execute("SELECT id FROM tickets WHERE show = ?", [show])
+        assert {(call["ticket"],) for call in calls.acknowledged("sell")} <= set(sold)
+"""
+SELL = ("run", "--workload", "tickets.py", "--sql", "sqlite:///t.db", *SHORT)
+
+
+@patch("harness.engine.eventual_rules.QUIET", 0)
+def test_unique_numbers_are_new_in_a_database_that_keeps_its_rows(tmp_path) -> None:
+    (tmp_path / "tickets.py").write_text(TICKETS)
+    for _ in range(2):
+        done = harness(*SELL, cwd=tmp_path)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+
+@patch.object(rehearsal, "ENOUGH_S", 0.01)
+def test_a_mistake_in_an_eventual_rule_ends_the_run_before_the_load(tmp_path) -> None:
+    (tmp_path / "tickets.py").write_text(TICKETS.replace('call["ticket"]', 'call["seat"]'))
+    assert harness(*SELL, cwd=tmp_path).returncode == 2
+    record = load_run(tmp_path / "runs" / "latest")
+    assert "KeyError: 'seat' (tickets.py, line 18)" in record.ending.sentence
+    assert not record.history

@@ -98,7 +98,7 @@ class Rehearsal:
         call, node = Call(f, next(iter(calls))), self.nodes[self._turn % len(self.nodes)]
         client = WithCalls(self.client(node, FIRST_FINAL), calls)
         try:
-            while journal.now() < ENOUGH_S * 1e9:
+            while not journal.operations or journal.now() < ENOUGH_S * 1e9:
                 done = await perform(journal, client, FIRST_FINAL, node, call, self.timeout_s)
                 if done.outcome is Outcome.OK:
                     return
