@@ -3,7 +3,7 @@
 from uuid import uuid4
 
 import uvicorn
-from common import DEFECT, pool, provider, sql, cache
+from common import DEFECT, cache, pool, provider, sql
 from starlette.applications import Starlette
 from starlette.responses import JSONResponse
 from starlette.routing import Route

@@ -6,7 +6,7 @@ import time
 import dramatiq
 import psycopg
 import redis
-from common import DEFECT, provider, sql, cache
+from common import DEFECT, cache, provider, sql
 from dramatiq.brokers.redis import RedisBroker
 
 broker = RedisBroker(client=cache, middleware=[], heartbeat_timeout=2000, maintenance_chance=50000)

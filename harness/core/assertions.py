@@ -14,7 +14,10 @@ import traceback
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from copy import deepcopy
+from functools import cache
 from pathlib import Path
+from types import CodeType
 from typing import Any, NamedTuple
 from zlib import crc32
 
@@ -96,17 +99,20 @@ async def explain(error: AssertionError) -> Failure:
     place = f"({Path(file).name}, line {line})"
     failure = Failure(f"an assertion {place}", message, state=_digest(message))
     with suppress(Exception):  # The source may be missing, and the system may not answer again.
-        nodes = ast.walk(ast.parse("".join(linecache.getlines(file))))
-        asserts = (node for node in nodes if isinstance(node, ast.Assert))
-        found = next(node for node in asserts if node.lineno <= line <= (node.end_lineno or 0))
-        parts, text = _Parts(), ast.unparse(found.test)
-        failure = failure._replace(assertion=f"`assert {text}` {place}")
-        tree: Any = ast.fix_missing_locations(parts.visit(ast.parse(text, mode="eval")))
-        code = compile(tree, file, "eval", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+        parts, (found, code) = _Parts(), _compiled("".join(linecache.getlines(file)), line)
+        failure = failure._replace(assertion=f"`assert {ast.unparse(found.test)}` {place}")
         holds = eval(code, {**frame.f_globals, **frame.f_locals, "__keep": parts.keep})
         if not (await holds if inspect.iscoroutine(holds) else holds):
             return _with_values(failure, parts, found)
     return failure
+
+
+@cache
+def _compiled(source: str, line: int) -> tuple[ast.Assert, CodeType]:
+    asserts = (node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Assert))
+    found = next(node for node in asserts if node.lineno <= line <= (node.end_lineno or 0))
+    tree: Any = ast.fix_missing_locations(_Parts().visit(ast.Expression(deepcopy(found.test))))
+    return found, compile(tree, "<assertion>", "eval", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
 
 
 def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Failure:
@@ -123,7 +129,9 @@ def _with_values(failure: Failure, parts: _Parts, statement: ast.Assert) -> Fail
     clauses = [*odd.values()] or [f"`{text}` is {brief(recorded(data[text]))}" for text in data]
     if len(clauses) > SHOWN:
         clauses[SHOWN:] = [f"and {len(clauses) - SHOWN:,} more"]
-    names = {node.id for node in ast.walk(condition) if isinstance(node, ast.Name)} - {*data}
+    used = [node for node in ast.walk(condition) if isinstance(node, ast.Name)]
+    loops = {node.id for node in used if isinstance(node.ctx, ast.Store)}
+    names = {node.id for node in used} - loops - {*data}
     numbers = (name for name in sorted(names) if type(parts.values.get(name)) is int)
     clauses += [f"`{name}` is {parts.values[name]}" for name in numbers]
     words = ", ".join([failure.values, *clauses] if statement.msg else clauses)

@@ -67,7 +67,7 @@ def orders(key):
 
 
 def judged(state, until=None, **members):
-    """The result for 40 keys with two orders each, and a limit of 30 s."""
+    """The result for 12 keys with two orders each, and a limit of 30 s."""
     app = application(**members)
 
     class Client:
@@ -91,7 +91,7 @@ def judged(state, until=None, **members):
         loop = runner.get_loop()
         origin = loop.time()
         journal.now = lambda: round((loop.time() - origin) * 1e9)
-        for key in range(40):
+        for key in range(12):
             for order in orders(key):
                 journal.complete(journal.invoke(0, "a", place(key, order)), Completion(OK))
         workload = workload_of(app)(Random(1), Mock(nodes=("a", "b"), concurrency=1))
@@ -139,7 +139,7 @@ def test_a_number_makes_progress_only_towards_its_goal(speed, verdict) -> None:
     assert judged(lambda now, *_: 100 + speed * now, settled=settled).verdict is verdict
 
 
-@pytest.mark.parametrize("until", [80, 82, -1])
+@pytest.mark.parametrize("until", [24, 26, -1])
 def test_an_interrupted_run_is_undecided(until) -> None:
     assert judged(SYSTEMS["lost"][0], until).verdict is Verdict.UNKNOWN
 

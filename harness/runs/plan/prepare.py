@@ -24,6 +24,7 @@ from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import left_out_notes, why_left_out
+from harness.runs.plan.fresh_numbers import with_fresh_numbers
 from harness.runs.plan.misspellings import warn_of_misspellings
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.process_count import process_count
@@ -53,7 +54,14 @@ class SystemRun(PreparedRun):
             return None
         spec, client = self.plan.spec, partial(self.client, cluster)
         timeout_s, rng = spec.operation_timeout_s, derive(spec.seed, "rehearsal")
-        return Rehearsal(self.system.application, client, self.plan.called_nodes, timeout_s, rng)
+        return Rehearsal(
+            self.system.application,
+            client,
+            self.plan.called_nodes,
+            timeout_s,
+            rng,
+            self.system.keeps_data,
+        )
 
     @cached_property
     def _clients(self) -> MakeClient:
@@ -134,6 +142,8 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
         workload = Scripted(plan.script, workload)
         if system.application and (gone := workload.functions - system.application.methods.keys()):
             raise UsageError(f"The run called {min(gone)}, which no longer exists. Make a new run.")
+    if system.application and system.keeps_data:
+        workload = with_fresh_numbers(workload, system.application)
     return SystemRun(
         plan, system.runtime, system.target, workload, nemeses, system=system, processes=processes
     )

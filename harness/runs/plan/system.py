@@ -58,6 +58,7 @@ from harness.runs.plan.transaction_options import check_isolation, isolation_not
 from harness.runs.plan.workload import make_workload
 from harness.runtime.unmanaged import NEEDS_NODES, Unmanaged
 from harness.target.adapters.custom.application import client_class
+from harness.target.adapters.custom.program_rules import with_rules
 from harness.target.adapters.custom.target import CustomTarget
 from harness.target.adapters.custom.user_client import is_sql_client
 from harness.target.adapters.embedded.proxy import embedded
@@ -215,8 +216,15 @@ class System(Hosting):
         """What the system promises, in words. Empty if only the user knows it."""
         return "" if self.caller or self.urls else self.target.promise
 
+    @property
+    def keeps_data(self) -> bool:
+        """Whether the system may hold the data of an earlier run with the same seed."""
+        return (self.servers.are_external or self.servers.outlive_run) and not self._restores_disks
+
     def wrapped(self, make: MakeClient) -> MakeClient:
         """Adds to a target's clients what these servers need. Each call chooses new keys."""
+        if self.application and self.application.rules and self.client is ClientKind.PROGRAM:
+            make = with_rules(make, self.application)
         if self.servers.are_external:
             make = partial(FollowingClient, make)
         # The system may still hold the data of an earlier run. The SQL client has its own table.

@@ -13,7 +13,13 @@ from harness.core.client_wrapper import ClientWrapper
 from harness.core.errors import Failed
 from harness.core.eventual import evaluate
 from harness.core.operations import Call, Completion, Outcome
+from harness.core.protocols import Client
 from harness.core.values import freeze, thaw
+
+
+def with_rules(make: Callable[..., Client], app: Application) -> Callable[..., Client]:
+    """Wraps a target's ``client`` function."""
+    return lambda *arguments: ProgramRules(make(*arguments), app)
 
 
 @dataclass(frozen=True)
