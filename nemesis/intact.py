@@ -72,7 +72,9 @@ def leaves_majority(
 
 
 def _all(context: FaultContext, what: str) -> frozenset[str]:
-    return frozenset[str]().union(*context.claims.of(what).by_fault.values())
+    return frozenset[str]().union(*context.claims.of(what).by_fault.values()) & {
+        *context.cluster.nodes
+    }
 
 
 async def catch_up(context: FaultContext) -> None:

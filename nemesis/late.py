@@ -200,6 +200,7 @@ class Late(Links):
 
     name = capability = "late"
     least_nodes = 3
+    link_variants = ()
     variants: Mapping[str, Variant] = {
         "leader": Variant("the links between the leader and the others", by_name=True)
     }

@@ -19,7 +19,7 @@ from harness.core.units import MILLISECOND
 from harness.core.values import Value
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import LEADER_WAIT_S, bracket, patience
-from harness.nemesis.shapes import around, between
+from harness.nemesis.shapes import across, around, between
 
 MAX_PROBE_ROUNDS = 8
 """How many times a fault sends probes, at most, until a packet is affected."""
@@ -100,6 +100,7 @@ class LinkFault:
         self.links: frozenset[Link] = frozenset()
         self.before: Counts = {}
         self.bursts = 0
+        self.sides: tuple[tuple[str, ...], ...] = ()
 
     def what(self) -> str:
         """The change as text: ``50±20 ms``, ``64 kbit/s``, ``12 % lost``."""
@@ -112,6 +113,8 @@ class LinkFault:
 
     def links_of(self, node: str) -> frozenset[Link]:
         """The links that the fault affects if it chooses ``node``."""
+        if self.sides:
+            return between(*self.sides) if self.where == "one-way" else across(*self.sides)
         if self.where == "one-way":
             return between((node,), self.order)
         return between(self.order, self.order) if self.where == "all" else around(node, self.order)
@@ -124,6 +127,8 @@ class LinkFault:
         """
         network, loop = context.cluster.network, asyncio.get_running_loop()
         deadline = loop.time() + LEADER_WAIT_S
+        if len(context.aim) == 2:
+            self.sides, self.order = context.aim, context.cluster.nodes
         while True:
             node, leader = await self._choose(context, deadline)
             links = self.links_of(node)
@@ -139,6 +144,9 @@ class LinkFault:
             # Another fault has cut these links meanwhile, so choose again.
             await self.withdraw(context)
         data: dict[str, Value] = {"where": self.where}
+        if self.sides:
+            ends = (" → " if self.where == "one-way" else " ↔ ").join(map(" ".join, self.sides))
+            return Resolved(f"{ends} {self.what()}", {**data, "nodes": self.sides[0]})
         if self.where != "all":
             data["nodes"] = (node,)
         if self.where == "leader" and context.led:
@@ -256,6 +264,7 @@ class Links(Family):
         "leader": Variant("every link of the leader", mild=True),
         "one-way": Variant("the links from one node to the others", mild=True),
     }
+    link_variants: tuple[str, ...] = ("all", "one", "one-way")
     amount = "percent"
     on_all: tuple[int, int]
     on_one: tuple[int, int]

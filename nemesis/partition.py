@@ -62,6 +62,7 @@ class PartitionFault:
         way: the direction, see :func:`shapes.lay`.
         links: the links to cut if the shape is ``random``.
         reject: whether the sender of a dropped TCP packet gets a reset.
+        sides: the fault's aim. Two sides replace the shape.
     """
 
     shape: str
@@ -71,6 +72,7 @@ class PartitionFault:
     reject: bool = False
 
     cut_at_s = 0.0
+    sides: tuple[tuple[str, ...], ...] = ()
 
     def __post_init__(self) -> None:
         if self.shape not in SHAPES:
@@ -81,6 +83,8 @@ class PartitionFault:
 
     def resolve(self, nodes: tuple[str, ...], leader: str | None) -> Cut:  # noqa: ARG002
         """The links to cut, given the current leader."""
+        if len(self.sides) == 2:
+            return shapes.apart(self.sides[0], self.sides[1], self.way)
         if self.shape == RANDOM:
             return shapes.random_cut(self.order, self.links)
         needs_leader = SHAPES[self.shape].every_second or self.shape.endswith("bridge")
@@ -92,7 +96,9 @@ class PartitionFault:
         hits_leader = self.shape in SHAPES and SHAPES[self.shape].every_second
         # On a busy host, the short question may get no answer. A bridge could then miss the leader.
         waits = hits_leader or (self.shape.endswith("bridge") and bool(context.traffic))
-        leader = await (find_leader(context) if waits else context.leader(LEADER_NAME_S))
+        leader, self.sides = None, context.aim
+        if waits or not context.seen.sharded:  # The question would use up a leader's turn.
+            leader = await (find_leader(context) if waits else context.leader(LEADER_NAME_S))
         cut = self._cut_with_traffic(context, leader)
         network = context.cluster.network
         if isinstance(network, SeesConnections):
@@ -264,6 +270,7 @@ class StagedFault(PartitionFault):
         proof = await super().prove(context)
         # This is decided last, so that an interrupted run heals at once.
         self.in_stages = context.seen.sets_pace and context.number % AT_ONCE_EVERY > 0
+        self.in_stages &= len(self.sides) < 2 and not context.seen.entries.keys() & {*self.order}
         return proof
 
     async def end(self, context: FaultContext) -> Proof:
@@ -477,6 +484,7 @@ class Partition(Family):
     name = capability = colour = "partition"
     letter = "P"
     needs_traffic = True
+    link_variants = ("one", "one-way-one", "reject", "flapping")
     stories: Mapping[str, Story] = {
         "leader-minority": Story.LEADER_IN_MINORITY,
         "leader": Story.LEADER_CUT_OFF,

@@ -12,6 +12,7 @@ from dataclasses import replace
 from itertools import chain, count, cycle, islice
 from random import Random
 
+from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
@@ -95,13 +96,13 @@ def ranked(
     The ``favoured`` faults are strong for the workload, and share every third period.
     """
 
-    asked = (fault.partition(":")[0] for fault in spec.nemeses)  # once for each named variant
+    asked = (parse_fault(fault).family for fault in spec.nemeses)  # once for each named variant
     named = [name for name in asked if name in variants and name not in spec.optional]
     damaging = {fault for name in variants for fault in _avoidable(name, nemeses[name], spec)}
     spared = () if "disk" in spec.asked_nemeses else damaging - {*spec.nemeses}
 
     def allows(fault: str) -> bool:
-        name, _, variant = fault.partition(":")
+        name, variant, _ = parse_fault(fault)
         if name not in variants or not variant:
             return name in variants
         return (
@@ -113,7 +114,7 @@ def ranked(
         return (it for it in every if f"{name}:{it.fault.params.get('how')}" not in spared)
 
     def draw(fault: str) -> FaultStep:
-        name, _, variant = fault.partition(":")
+        name, variant, _ = parse_fault(fault)
         return plan(name, variant)[0] if variant else next(streams[name])
 
     streams = {name: stream(name) for name in variants}
@@ -151,7 +152,7 @@ def _periods(
     """
     lines = ([*filter(allows, line)][:1] for line in RANKING)
     strong = [*([it] for it in named), *filter(None, lines)]
-    had_turn = {it.partition(":")[0] for (it,) in strong}
+    had_turn = {parse_fault(fault).family for (fault,) in strong}
     every = [*strong, *_shuffled(rng, {name: nemeses[name] for name in nemeses.keys() - had_turn})]
     fixed = len(named) + FIXED
     yield from every[:fixed]

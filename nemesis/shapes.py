@@ -127,6 +127,13 @@ def lay(shape: str, order: tuple[str, ...], way: str) -> Cut:
     # reach every node, and the partition would have no effect.
     bridge = order[-1:] if plain == "bridge" else ()
     first, second = order[:count], order[count : size - len(bridge)]
+    return apart(first, second, way, bridge)
+
+
+def apart(
+    first: tuple[str, ...], second: tuple[str, ...], way: str, bridge: tuple[str, ...] = ()
+) -> Cut:
+    """Separates two sides. The nodes of ``bridge`` reach both."""
     sent, received = between(first, second), between(second, first)
     named = " ".join(first)
     fronts, detail = {

@@ -6,13 +6,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.analysis.operation_context import circumstances, culprit_of, restarted_by
+from harness.core.aims import takes_turns
 from harness.core.causes import TITLES, Cause
-from harness.core.fault_names import fault_name
+from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultRecord, called_during
 from harness.core.findings import Severity, finding
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import History
 from harness.core.outcome import RunOutcome
+from harness.core.plan import Plan
 from harness.core.run import RunRecord
 from harness.core.settings import ADVICE, Settings
 from harness.core.units import show_ms
@@ -295,6 +297,8 @@ def _settings(record: RunRecord) -> tuple[tuple[tuple[str, str], ...], str]:
 
 def _left_out(record: RunRecord) -> list[str]:
     """A sentence about planned faults for which there was no time, if there are any."""
+    if record.plan and takes_turns(record.plan.spec):
+        return _left_out_of_services(record.plan, record)
     if record.plan and record.plan.spec.optional:
         return _left_out_of_all(record.plan.spec.optional, record)
     planned = len(record.plan.schedule) if record.plan and record.plan.adapts else 0
@@ -302,6 +306,16 @@ def _left_out(record: RunRecord) -> list[str]:
         return []
     number = f"{planned - len(record.faults)} of {planned} planned faults"
     return [f"There was no time for {number}. Raise --time-limit."]
+
+
+def _left_out_of_services(plan: Plan, record: RunRecord) -> list[str]:
+    """A sentence about turns without effect or time. Skipped faults had nothing to test."""
+    ran = {fault.id: fault.took_effect.holds for fault in record.faults}
+    names = {step.id: FaultName(step.fault.kind, None, step.fault.aim) for step in plan.schedule}
+    due = [step.id for step in plan.schedule if step.id in ran or not step.fault.only_if]
+    missed = {names[step] for step in due} - {names[step] for step in due if ran.get(step)}
+    words = ", ".join(sorted(fault_name(str(name)) for name in missed))
+    return [f"Faults without time or effect include {words}. Raise --time-limit."] if missed else []
 
 
 def _left_out_of_all(optional: tuple[str, ...], record: RunRecord) -> list[str]:

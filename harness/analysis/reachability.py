@@ -22,7 +22,8 @@ def cut_off(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) ->
     A leader can commit only if it reaches a majority directly. If it reaches one only through other
     nodes, it still does not count as cut off.
     """
-    return 2 * len(reachable(faults, nodes, node)) <= len(nodes)
+    groups = (group for fault in faults if node in (group := fault.voters(nodes)))
+    return any(2 * len(reachable(faults, group, node)) <= len(group) for group in groups)
 
 
 def reachable(faults: Sequence[FaultRecord], nodes: Collection[str], node: str) -> frozenset[str]:
@@ -56,7 +57,7 @@ def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str
     Empty if there is none, or if the fault did anything else. After a one-way cut, for example,
     the old leader may prevent an election.
     """
-    cut, stopped = cut_links([fault]), fault.kept_stopped
+    cut, stopped, nodes = cut_links([fault]), fault.kept_stopped, fault.voters(nodes)
     two_way = all((to, source) in cut for source, to in cut)
     has_restarted = stopped != {*fault.nodes_with(Effect.DOWN, Effect.PAUSED)}
     if not two_way or has_restarted or fault.spans(Effect.INTERRUPTED):
@@ -105,16 +106,17 @@ def isolations(faults: Sequence[FaultRecord], nodes: Collection[str]) -> tuple[I
         if fault.took_effect.holds and it.end_ns is not None
     ]
     found: list[Isolation] = []
+    voters = {node: fault.voters(nodes) for fault in faults for node in fault.voters(nodes)}
     for since, until in pairwise(sorted({at for it in spans for at in it[:2]})):
         active = [it for it in spans if it[0] <= since < it[1]]
         cut = {link for *_, links in active for link in links}
-        for node in nodes:
-            group = connected(cut, nodes, node)
-            if 2 * len(group) > len(nodes):
+        for node, peers in voters.items():
+            group = connected(cut, peers, node)
+            if 2 * len(group) > len(peers):
                 continue
             before = next((it for it in found if (it.node, it.until) == (node, since)), None)
             # With two groups one after the other, a node may reach a majority in turn.
-            if before is not None and 2 * len(before.group | group) <= len(nodes):
+            if before is not None and 2 * len(before.group | group) <= len(peers):
                 found.remove(before)
                 found.append(replace(before, group=before.group | group, until=until))
             else:

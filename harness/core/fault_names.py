@@ -7,6 +7,8 @@ name even if a built-in nemesis has the same one.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from harness.core.plugins import PLUGGED, declared
 
 NAMES = {
@@ -39,16 +41,35 @@ BUILT_IN = " ".join(GROUPS.values()).split()
 """The ids, beginning with the most common faults."""
 
 
+class FaultName(NamedTuple):
+    """The parts of ``kill:leader@db``."""
+
+    family: str
+    variant: str | None = None
+    aim: str = ""
+
+    def __str__(self) -> str:
+        variant = "" if self.variant is None else f":{self.variant}"
+        return self.family + variant + (self.aim and f"@{self.aim}")
+
+
+def parse_fault(fault: str) -> FaultName:
+    """Splits a fault as the user names it. An ``@`` without an aim stays in the name."""
+    name, _, aim = fault.partition("@")
+    family, colon, variant = (name if aim else fault).partition(":")
+    return FaultName(family, variant if colon else None, aim)
+
+
 def fault_name(fault: str) -> str:
     """``stale-leader:leader`` for ``unaware:leader``."""
-    family, colon, variant = fault.partition(":")
+    family = parse_fault(fault).family
     name = NAMES.get(family)
     is_free = name and name not in PLUGGED["nemeses"] and name not in declared("nemeses")
-    return f"{name}{colon}{variant}" if is_free else fault
+    return f"{name}{fault.removeprefix(family)}" if is_free else fault
 
 
 def fault_id(fault: str) -> str:
     """``unaware:leader`` for ``stale-leader:leader``. Load the plug-ins first."""
-    family, colon, variant = fault.partition(":")
+    family = parse_fault(fault).family
     ids = (old for old, name in NAMES.items() if name == family == fault_name(old))
-    return next(ids, family) + colon + variant
+    return next(ids, family) + fault.removeprefix(family)

@@ -22,10 +22,17 @@ from harness.core.values import Record, Value, thaw
 
 @dataclass(frozen=True, slots=True)
 class FaultSpec:
-    """A fault: the name of its nemesis, and its parameters as plain JSON data."""
+    """A fault: the name of its nemesis, and its parameters as plain JSON data.
+
+    Attributes:
+        aim: a service, a node or a link, as after the ``@`` in ``partition@api/db``.
+        only_if: the run skips the fault unless these conditions of :mod:`harness.core.aims` hold.
+    """
 
     kind: str
     params: Mapping[str, Value] = field(default_factory=dict)
+    aim: str = field(default="", kw_only=True, repr=False)
+    only_if: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +44,9 @@ class FaultStep:
     duration_ns: int
     fault: FaultSpec
 
+
+AIM, VOTERS = "aimed_at", "quorum_of"
+"""Keys in :attr:`FaultRecord.resolved`, if the fault has an aim or the system has services."""
 
 NOT_BACK = "not_back"
 """A key in the figures of :attr:`FaultRecord.healed`. Its value lists servers that do not serve.
@@ -181,6 +191,10 @@ class FaultRecord:
     def hit(self) -> tuple[str, ...]:
         """The nodes that the fault hit. Empty for a partition, which has ``groups`` instead."""
         return _names(self.resolved.get("nodes"))
+
+    def voters(self, nodes: Iterable[str]) -> tuple[str, ...]:
+        """Those of a system's nodes whose majority matters for this fault. There may be none."""
+        return _names(self.resolved.get(VOTERS, tuple(nodes)))
 
     @property
     def not_back(self) -> tuple[str, ...]:

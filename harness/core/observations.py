@@ -51,6 +51,9 @@ class Observations:
         write: lets an additional client write at a node, so that later writes cannot hide the loss
             of this one. It does not wait.
         leave_keys: makes clients continue with new keys, if their writes could hide a loss.
+        sharded: the nodes of groups that had several leaders before the first fault.
+        leader_turns: numbers the faults that have asked for one of these leaders, by their ids.
+        entries: for each node that clients do not call, the nodes through which they use it.
     """
 
     operations: Sequence[Operation] = ()
@@ -65,9 +68,17 @@ class Observations:
     write: Callable[[str], None] = lambda _: None
     leave_keys: Callable[[], None] = lambda: None
     points: Points = field(default_factory=Points)
+    sharded: set[str] = field(default_factory=set)
+    leader_turns: dict[str, int] = field(default_factory=dict)
+    entries: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    def called_for(self, nodes: Collection[str]) -> list[str]:
+        """The nodes that clients call in order to use these nodes."""
+        return [*dict.fromkeys(entry for node in nodes for entry in self.entries.get(node, [node]))]
 
     def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
         """The writes that began after ``since_ns`` and that the nodes answered, the last first."""
+        nodes = self.called_for(nodes)
         return (call for call in self._answers(since_ns) if is_acknowledged(call, nodes, since_ns))
 
     def has_answered(self, node: str, since_ns: int) -> bool:

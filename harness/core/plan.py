@@ -390,8 +390,8 @@ class RunSpec:
     @property
     def name(self) -> str:
         """The name of the run's folder, made of its workload and its faults."""
-        nemeses = "+".join(item.replace(":", "-") for item in self.asked_nemeses) or "none"
-        if len(self.asked_nemeses) > 6:
+        nemeses = "+".join(self.asked_nemeses).replace(":", "-").replace("/", "-") or "none"
+        if len(self.asked_nemeses) > 6 or len(nemeses) > 200:
             nemeses = f"{len(self.nemeses)}-nemeses"
         return f"{self.workload_name}-{nemeses}"
 

@@ -82,6 +82,8 @@ class NemesisTraits(_Traits):
     """Whether its faults share a period with others only if the load is too short."""
     needs_traffic = False
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
+    link_variants: tuple[str, ...] = ()
+    """The variants that obey a :attr:`FaultContext.aim` with two sides, the usual one first."""
     sees_all_services = False
     """Whether its faults get the whole cluster, and obey :attr:`FaultContext.aim` themselves."""
 

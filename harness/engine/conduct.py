@@ -17,11 +17,13 @@ from typing import Protocol
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import services
 from harness.core import findings
+from harness.core.aims import NEEDS_DISKS
 from harness.core.calls import CALLS, TrapsCalls
 from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
 from harness.core.columns import FOREVER
 from harness.core.errors import EnvironmentFailure, HarnessError
 from harness.core.events import Subscriber
+from harness.core.fault_names import parse_fault
 from harness.core.operations import Operation, function
 from harness.core.plan import Plan
 from harness.core.power import tracker_of
@@ -70,8 +72,6 @@ from harness.engine.settings import ask_settings
 from harness.engine.style import REAL, SIMULATED, Style
 from harness.engine.wrong_ports import await_ready
 
-NEEDS_DISKS = frozenset({"disk", "power", "io"})
-"""Faults that are possible only if the harness provides the file system for the nodes' data."""
 LOCAL_LOGS = ("netns", "docker", "maelstrom")
 """The runtimes whose servers write to files on this machine. Other logs arrive too late."""
 SAMPLE_PERIOD_S = 0.5
@@ -277,7 +277,7 @@ async def conduct(
                 journal.abandon("the run ended before the answer")
             journal.phase("recovery")
             if processes is not None:
-                await processes.look()
+                await processes.settle()
             if style.checks_service:
                 expected = await style.compute(services, journal.operations)
                 exit_ns = min((it.at_ns for it in exits.found), default=FOREVER)
@@ -407,7 +407,7 @@ async def releasing(cluster: Cluster, target: Target | None) -> AsyncIterator[No
 
 def _capabilities(run: PreparedRun) -> Iterator[str]:
     for name in run.plan.spec.nemeses:
-        family, _, variant = name.partition(":")
+        family, variant, _ = parse_fault(name)
         yield capability_of(run.nemeses[family], variant)
         yield from NemesisTraits.of(run.nemeses[family]).also_needs
 

@@ -17,9 +17,11 @@ from harness.core.effects import Effect
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
+from harness.core.services import service_names
+from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
-from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
+from harness.core.verdict import CRASHES, REMARK, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
 from harness.engine.signals import fatal_signal, is_deliberate
 
@@ -45,6 +47,7 @@ class Exit:
         lines: the lines of the log around ``message``.
         reason: why the server has ended, according to its supervisor or its exit code.
         excuses: the faults that may explain a crash by a signal.
+        follows: the fault that took another service away from it, if that explains the exit.
     """
 
     node: str
@@ -54,6 +57,7 @@ class Exit:
     lines: tuple[str, ...]
     reason: str = ""
     excuses: tuple[str, ...] = ()
+    follows: str = ""
 
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
@@ -102,6 +106,8 @@ class Exits:
         crashed = crash is not None or is_bug
         kind = EXPECTED if faults else self._kind(node, said, crashed=crashed, restarted=restarted)
         found = Exit(node, journal.now(), kind, message, around, signal, faults if is_bug else ())
+        if not (faults or is_bug) and (follows := self._disturbed_by(node)):
+            kind, found = EXPECTED, replace(found, kind=EXPECTED, follows=follows)
         # A server that cannot start may be restarted hundreds of times.
         is_first = all((it.node, it.kind) != (node, kind) for it in self.found)
         is_news = is_first and not faults
@@ -156,6 +162,24 @@ class Exits:
             or self._still_fails(node, fault)
         )
 
+    def _disturbed_by(self, node: str) -> str:
+        """The latest fault that has disturbed another service, or the node's connections to one.
+
+        An application may use a dead connection much later. A member of a cluster gets less time,
+        so that its own bugs still show.
+        """
+        injector, aiming = self.injector, self.injector.aiming
+        services = service_names(aiming.spec.services)
+        within_ns = LATE_EXIT_NS if aiming.voters((node,)) else AFTERMATH_NS
+        for fault, reach in reversed(aiming.reach.items()):
+            record, hit = injector.records.get(fault), reach
+            if record and not NemesisTraits.of(injector.nemeses[record.kind]).sees_all_services:
+                hit = record.nodes_with() or reach
+            is_other = any(services.get(other) != services.get(node) for other in hit)
+            if is_other and self._is_recent(fault, within_ns):
+                return fault
+        return ""
+
     def _judged(self, ended: Exit) -> Exit:
         """Refused writes excuse no crash by a signal. Only a finished fault has all its effects."""
 
@@ -207,6 +231,11 @@ class Exits:
         doubts = [str(it) for it in self.found if it.kind == UNEXPLAINED]
         if doubts:
             figures[UNEXPLAINED_EXITS] = doubts[0] + _more(len(doubts))
+        if followed := [ended for ended in self.found if ended.follows]:
+            figures[REMARK] = (
+                f"{followed[0]}{_more(len(followed))}, after {followed[0].follows} had disturbed "
+                "another service. It was started again, so it needs a supervisor in production."
+            )
         crashes = [it for it in self.found if it.kind == CRASH]
         if crashes:
             reason = f"{crashes[0]}{_more(len(crashes))}"

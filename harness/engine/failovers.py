@@ -7,13 +7,15 @@ leader accepts writes. So the engine watches the acknowledged writes, and waits 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from harness.analysis.reachability import spared_majority
-from harness.core.faults import FaultRecord, FaultStep
+from harness.core.aims import takes_turns
+from harness.core.fault_names import parse_fault
+from harness.core.faults import FaultRecord, FaultSpec, FaultStep
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
 from harness.core.plan import Plan, RunSpec
@@ -72,7 +74,7 @@ def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
     end_ns = max((it.ended_ns or 0 for it in faults), default=0) + TAIL_NS
     spec = replace(
         plan.spec,
-        nemeses=tuple(it for it in plan.spec.nemeses if it.partition(":")[0] in kinds),
+        nemeses=tuple(name for name in plan.spec.nemeses if parse_fault(name).family in kinds),
         time_limit_s=max(plan.spec.time_limit_s, round(end_ns / SECOND, 1)),
     )
     return replace(plan, spec=spec, schedule=tuple(schedule), adapts=False)
@@ -124,21 +126,32 @@ class AdaptiveSchedule:
     _failover_ns: int = 0
     _seen: bool = False
 
-    async def run(self, schedule: Iterable[FaultStep], spec: RunSpec) -> None:
+    async def run(
+        self,
+        schedule: Iterable[FaultStep],
+        spec: RunSpec,
+        is_useful: Callable[[FaultSpec], Awaitable[bool]] | None = None,
+    ) -> None:
         """Runs one period of faults after the other, each when the system has recovered.
 
-        Periods that would begin after the load are left out, unless a nemesis or a variant that the
-        user has named had no fault yet.
+        Periods that would begin after the load are left out, unless a nemesis, a variant or an aim
+        that the user has named had no fault yet. A useless period gives its time to the next ones.
         """
         self.patience_ns = round(min(spec.recovery_timeout_s, spec.time_limit_s) * SECOND)
         self._failover_ns = self.patience_ns
         if spec.optional and "recovery_timeout_s" not in spec.given:
             self._failover_ns = OPTIONAL_S * SECOND
         self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
-        ended_ns, had, left_out = 0, Counter[str](), list[str]()
-        named = Counter(fault.partition(":")[0] for fault in spec.nemeses)
-        for period in periods(schedule):
-            kinds = [step.fault.kind for step in period if step.fault.kind not in spec.optional]
+        ended_ns, had, left_out = 0, Counter[tuple[str, str]](), list[str]()
+        named = Counter((name.family, name.aim) for name in map(parse_fault, spec.nemeses))
+        planned = periods(schedule)
+        starts = deque(period[0].at_ns for period in planned)
+        for whole in planned:
+            period = [step for step in whole if not is_useful or await is_useful(step.fault)]
+            if not period:
+                continue
+            faults = (step.fault for step in period if step.fault.kind not in spec.optional)
+            kinds = [(fault.kind, fault.aim) for fault in faults]
             new = any(had[kind] < max(1, named[kind]) for kind in kinds)
             if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
                 await self._write(self.nodes, ended_ns, "after the fault")
@@ -146,14 +159,14 @@ class AdaptiveSchedule:
                     await self.repair()
             if await self.pause(0):
                 return
-            at_ns = max(period[0].at_ns, self.journal.now() + RECOVERED_NS)
+            at_ns = max(starts.popleft(), self.journal.now() + RECOVERED_NS)
             if new or at_ns + TAIL_NS < self.end_ns:
                 await self._period(period, at_ns)
                 ended_ns = self.journal.now()
                 had.update(kinds)
             else:
                 left_out += [it.id for it in period]
-        if left_out and not spec.optional:
+        if left_out and not (spec.optional or takes_turns(spec)):
             self.journal.note(f"No time was left for {' '.join(left_out)}. Raise --time-limit.")
         if ended_ns and ended_ns + TAIL_NS > load_ns:
             await self._until(ended_ns + TAIL_NS)
@@ -249,7 +262,7 @@ class AdaptiveSchedule:
         """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
         operations, done = self.journal.operations, 0
         while True:
-            for at_ns in _acknowledged(operations[done:], nodes, since_ns):
+            for at_ns in _acknowledged(operations[done:], self.seen.called_for(nodes), since_ns):
                 return at_ns
             done = len(operations)
             if self.journal.now() >= since_ns + self._limit_ns(nodes) or await self.pause(POLL_S):

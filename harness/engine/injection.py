@@ -31,11 +31,11 @@ from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
-from harness.core.services import Service
 from harness.core.tasks import shielded
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
 from harness.core.user_code import returned
+from harness.engine.aiming import Aiming
 from harness.engine.extra_calls import NO_CALLS, ExtraCalls
 from harness.engine.failovers import RECOVERED_NS, AdaptiveSchedule, Hold
 from harness.engine.journal import Journal
@@ -86,7 +86,7 @@ class Injector:
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _not_undone: list[tuple[Fault, FaultContext, FaultRecord]] = field(default_factory=list)
     _left_out: int = 0
-    _services: tuple[Service, ...] = ()
+    aiming: Aiming = field(init=False)
     _in_force: set[str] = field(default_factory=set)
     _extra: ExtraCalls = field(init=False)
     _seen: Observations = field(init=False)
@@ -94,6 +94,7 @@ class Injector:
 
     def __post_init__(self) -> None:
         self._time = Overtime(self.journal.now)
+        self.aiming = Aiming(self.cluster, self.target, self.nemeses, RunSpec())
 
     def stop(self) -> None:
         """Ends all active faults early. No further faults begin."""
@@ -132,19 +133,26 @@ class Injector:
             journal.now,
             self.paced,
             open=journal.open,
-            read_back=extra.read_back,
-            write=extra.write,
+            read_back=lambda nodes, keys: extra.read_back(self._seen.called_for(nodes), keys),
+            write=lambda node: extra.write(self._entry(node)),
             leave_keys=extra.leave_keys,
         )
         self._seen.points.visits.update(self.visits)
         if spec is not None:
-            self._services = spec.services
+            self.aiming = Aiming(self.cluster, self.target, self.nemeses, spec)
+            called = [node for one in spec.services if one.serves_clients for node in one.nodes]
+            self._seen.entries = (
+                dict.fromkeys({*spec.node_names} - {*called}, called) if called else {}
+            )
             self._time.recovery_ns = spec.recovery_timeout_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.
                 ends = [it.at_ns + it.duration_ns for it in schedule]
                 self._time.end_ns = max([spec.time_limit_s * SECOND, *ends])
         try:
+            first_s = min((step.at_ns - RECOVERED_NS for step in schedule), default=0) / SECOND
+            if (self.paced and first_s > 0) or (schedule and self.aiming.spec.services):
+                await self.aiming.survey(self._seen, max(first_s, TRAFFIC_S))
             if spec is None or not adapts:
                 async with asyncio.TaskGroup() as group:
                     for step in schedule:
@@ -153,7 +161,7 @@ class Injector:
                 adaptive = AdaptiveSchedule(
                     journal, self.cluster.nodes, self._in_turn, self._pause, self._seen, repair
                 )
-                await adaptive.run(schedule, spec)
+                await adaptive.run(schedule, spec, self.aiming.is_useful)
             if self._left_out:
                 late = f"{self._left_out} of {len(schedule)} faults"
                 self.journal.note(f"No time was left for {late}, because earlier ones took longer.")
@@ -164,6 +172,12 @@ class Injector:
             self.done = True
             if self._begun:
                 self.journal.phase("heal")
+
+    def _entry(self, node: str) -> str:
+        return self._seen.called_for([node])[0]
+
+    def _burst(self, node: str, clients: int, calls: int = 1) -> None:
+        self._extra.burst(self._entry(node), clients, calls)
 
     async def undo_rest(self) -> None:
         """Repeats requests that the system refused while servers were down, which now run again."""
@@ -202,10 +216,7 @@ class Injector:
         stopped = await self._pause(left_s - RECOVERED_NS / SECOND)
         if stopped or any(it.ended_ns is None for it in self.records.values()):
             return {}
-        try:
-            return await network.traffic(TRAFFIC_S)
-        except (HarnessError, OSError, TimeoutError):
-            return {}  # the fault itself reports a firewall that does not work
+        return await self.aiming.count_packets(TRAFFIC_S)
 
     async def _pause(self, seconds: float) -> bool:
         """Sleeps, unless the faults are stopped. Returns whether they are."""
@@ -230,12 +241,13 @@ class Injector:
             self.claims,
             traffic,
             self._time.left_s,
-            self._extra.burst,
+            self._burst,
             log,
             self._seen,
-            self._services,
+            self.aiming.spec.services,
         )
-        record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, {}, _NOT_YET, _NOT_YET)
+        context, aim = self.aiming.narrowed(context, step.fault)
+        record = FaultRecord(step.id, kind, step.at_ns, None, None, kind, aim, _NOT_YET, _NOT_YET)
         self._in_force.add(step.id)
         try:
             record = await self._begin(fault, context, record)
@@ -267,9 +279,8 @@ class Injector:
             record = replace(record, bit=failed, error=f"not injected: {words}")
         else:
             began_ns = self.journal.since_origin(resolved.at_ns)
-            record = replace(
-                record, began_ns=began_ns, words=resolved.words, resolved=resolved.data
-            )
+            data = {**resolved.data, **record.resolved}
+            record = replace(record, began_ns=began_ns, words=resolved.words, resolved=data)
             context.effects.spans += resolved.effects
         if record.began_ns is not None and not self._begun:
             self._begun = True

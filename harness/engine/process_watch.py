@@ -3,6 +3,9 @@
 Faults get a view of the cluster that passes every call on. The view tells the watch which servers
 should run. It also looks at a server just before each start or kill, because that would hide an
 earlier exit.
+
+Like a supervisor, the watch restarts a program that has exited because of another service. Faults
+and checks see such a program as running.
 """
 
 from __future__ import annotations
@@ -11,13 +14,13 @@ import asyncio
 import time
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from harness.analysis.crash_log import log_size
-from harness.core.cluster import Cluster, ProcessState
+from harness.core.cluster import Cluster, ProcessState, Supervised
 from harness.core.errors import HarnessError
 from harness.core.node_logs import save_times
 from harness.core.tasks import shielded
@@ -33,6 +36,8 @@ A script that starts a server may end soon after its own start.
 """
 FRESH_S = 0.02
 """A state that is younger than this is not read again, so that faults hit without delay."""
+RESTART_S = 0.2
+"""The pause before a program is started again."""
 
 ENDS = ("kill", "stop", "power_off")
 STARTS = ("start", "change_version")
@@ -56,6 +61,8 @@ class ProcessWatch:
         self._lives = {node: _Life(0) for node in cluster.nodes}
         self._orders = dict.fromkeys(cluster.nodes, 0)
         """Node → how many starts and kills the harness has begun."""
+        self._restarts = {node: asyncio.Lock() for node in cluster.nodes}
+        self._settled_s = 0.0
         processes = cluster.processes
         own: dict[str, object] = {"state": self._state}
         for name in (*ENDS, *STARTS):
@@ -74,12 +81,32 @@ class ProcessWatch:
         for node in list(self._lives):
             await self._look_at(node)
 
+    async def settle(self) -> None:
+        """Looks until restarted programs stay up, or until no fault explains their exits."""
+        await self.look()
+        while asyncio.get_running_loop().time() < self._settled_s:
+            await asyncio.sleep(POLL_S)
+            await self.look()
+
     async def _look_at(self, node: str) -> None:
         # Faults and the recovery report a node that cannot be reached.
         with suppress(HarnessError, OSError, TimeoutError):
             await self._state(node)
 
     async def _state(self, node: str) -> ProcessState:
+        if not self._exits.injector.aiming.spec.services:
+            return await self._read_state(node)
+        async with self._restarts[node]:
+            return await self._read_state(node)
+
+    async def _restart(self, node: str) -> None:
+        self._settled_s = asyncio.get_running_loop().time() + SETTLED_S
+        await asyncio.sleep(RESTART_S)
+        life = _Life(self._log_size(node))
+        await self._real.processes.start(node)
+        self._lives[node] = life
+
+    async def _read_state(self, node: str) -> ProcessState:
         life = self._lives.get(node)
         state = await self._real.processes.state(node)
         if life is None or self._lives.get(node) is not life:
@@ -88,6 +115,9 @@ class ProcessWatch:
         if state.state == "gone":
             del self._lives[node]
             self._exits.add(node, life.log_offset, exit_code=state.exit_code)
+            if self._exits.found[-1].follows and not isinstance(self._real.processes, Supervised):
+                await shielded(self._restart(node))
+                return replace(state, state="running", starts=state.starts + 1)
         elif state.pid != life.pid:
             if life.pid and state.pid and now_s - life.pid_since_s > SETTLED_S:
                 self._exits.add(node, life.log_offset, restarted=True)
@@ -100,7 +130,8 @@ class ProcessWatch:
         life = self._lives.get(node)
         if life and (name in STARTS or asyncio.get_running_loop().time() - life.seen_s > FRESH_S):
             await self._look_at(node)
-        self._orders[node] += 1
+        async with self._restarts[node]:  # A restart must not undo a kill.
+            self._orders[node] += 1
         number, offset = self._orders[node], self._log_size(node)
         life = self._lives.pop(node, None)
         act: Callable[..., Coroutine[Any, Any, object]] = getattr(self._real.processes, name)

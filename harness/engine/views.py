@@ -7,8 +7,8 @@ from typing import TypeVar, cast
 T = TypeVar("T")
 
 
-def view_of(real: T, **own: object) -> T:
-    """An object with the attributes of ``real``, some of which ``own`` replaces.
+def view_of(real: T, without: tuple[str, ...] = (), /, **own: object) -> T:
+    """An object with the attributes of ``real`` except ``without``. ``own`` replaces some.
 
     Its class has every attribute, because ``isinstance`` with a protocol ignores ``__getattr__``.
     """
@@ -19,4 +19,5 @@ def view_of(real: T, **own: object) -> T:
         return property(lambda _: getattr(real, name))
 
     names = (it for it in dir(real) if not it.startswith("__") and hasattr(real, it))
-    return cast(T, type(type(real).__name__, (), {it: attribute(it) for it in names})())
+    attributes = {name: attribute(name) for name in names if name not in without}
+    return cast(T, type(type(real).__name__, (), attributes)())

@@ -41,7 +41,10 @@ class FaultContext:
     services: tuple[Service, ...] = ()
     """All services of the system. Empty if all nodes are alike."""
     aim: tuple[tuple[str, ...], ...] = ()
-    """The nodes of each name in the fault's aim: one group for ``@db``, two for ``@api/db``."""
+    """The nodes of each name in the fault's aim: one group for ``@db``, two for ``@api/db``.
+
+    A fault of links that cuts off a node gets this node and all others.
+    """
 
     def is_late(self) -> bool:
         """Whether the run's time is up, so that the fault must stop waiting for the system."""
@@ -55,6 +58,8 @@ class FaultContext:
     @property
     def led(self) -> bool:
         """Whether the target can report its leader. If not, :meth:`leader` is only a guess."""
+        if self.aim and (len(self.aim) > 1 or len(self.aim[0]) == 1):
+            return False  # A link or a single node leaves no choice.
         # This runs at every poll for the leader, and isinstance() is slow for a protocol.
         return getattr(self.target, "statuses", None) is not None
 
@@ -78,12 +83,16 @@ class FaultContext:
     async def leading(self, timeout_s: float = 1.0) -> NodeStatus | None:
         """The status that the leader reports. None if there is no leader.
 
-        If the system reports no terms, ``term`` counts the leaders that the run has seen.
+        If the system reports no terms, ``term`` counts the leaders that the run has seen. If it has
+        a leader for each shard, the faults get them in turn.
         """
         if not self.led:
             return None
         statuses = await cast(HasLeader, self.target).statuses(self.cluster, timeout_s)
         leaders = [status for status in statuses.values() if status.role == "leader"]
+        if leaders and all(status.node in self.seen.sharded for status in leaders):
+            turn = self.seen.leader_turns.setdefault(self.id, len(self.seen.leader_turns))
+            return sorted(leaders, key=lambda status: status.node)[turn % len(leaders)]
         if not any(it.term for it in statuses.values()):
             named = {node: node if it in leaders else it.leader for node, it in statuses.items()}
             terms = self.seen.succession.terms(named, len(self.cluster.nodes))

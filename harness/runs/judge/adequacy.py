@@ -12,11 +12,14 @@ from itertools import permutations, zip_longest
 
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.results import counted
+from harness.core.aims import EACH
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
-from harness.core.faults import Effect, FaultRecord
+from harness.core.fault_names import parse_fault
+from harness.core.faults import AIM, Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
+from harness.core.services import Service, service_names
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.histories.guesses.statuses import Status, status_of
@@ -107,7 +110,7 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     # The end of the load often stops a fault. That counts only if its nemesis had no other.
     in_time = {fault.kind for fault in record.faults if not fault.is_too_late} | {*spec.optional}
     faults = [it for it in record.faults if not (it.is_too_late and it.kind in in_time)]
-    seen = {fault.kind for fault in faults}
+    seen = {(fault.kind, aim) for fault in faults for aim in ("", EACH, fault.resolved.get(AIM))}
     if spec.optional and not faults:
         yield "no fault was injected, because the load was too short"
     elif spec.optional and record.plan and record.plan.follows and record.plan.adapts:
@@ -118,8 +121,11 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
                 f"{fewest}. Raise --time-limit"
             )
     for name in asked:
-        if name.partition(":")[0] not in seen:
-            yield f"no {name} fault was injected, because the load was too short"
+        family, _, aim = parse_fault(name)
+        # A shrunk plan may have lost all faults of an aim.
+        if (family, aim if record.plan and record.plan.follows else "") not in seen:
+            why = "it fits no service" if aim == EACH else "the load was too short"
+            yield f"no {name} fault was injected, because {why}"
     doubts = {
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]
         for fault in faults
@@ -143,7 +149,7 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
     during, ok = figures["during_faults"], figures["ok_during"]
     # Without a majority many systems cannot serve. Such a fault tests which data the servers have
     # afterwards.
-    if not all(_stops(fault, nodes, len(nodes) // 2 + 1) for fault in faults):
+    if not all(_may_stop_all(fault, spec.services or [Service("", nodes)]) for fault in faults):
         # A script or a shrunk plan has only the calls that a violation needs.
         is_usual = (record.plan is None or record.plan.follows) and not spec.min_ok_during
         needed = max(MIN_OK_DURING, min(FEW_OK, FEW_OK_SHARE * during)) if is_usual else 1
@@ -187,6 +193,16 @@ def _too_few_writes(record: RunRecord) -> str:
     least = 1 if record.plan and record.plan.script else MIN_WRITES
     words = f"only {counted(succeeded, 'write')} succeeded, fewer than {least}"
     return words if succeeded < least else ""
+
+
+def _may_stop_all(fault: FaultRecord, services: Sequence[Service]) -> bool:
+    """Whether a fault took away a service, or a node or link for which no failover is known."""
+    names = service_names(services)
+    for service in services:
+        has_spares = service.serves_clients or fault.voters(()) == service.nodes
+        if _stops(fault, service.nodes, len(service.nodes) // 2 + 1 if has_spares else 1):
+            return True
+    return any(names.get(one, "") != names.get(other, "") for one, other in cut_links([fault]))
 
 
 def _stops(fault: FaultRecord, nodes: Sequence[str], number: int) -> bool:

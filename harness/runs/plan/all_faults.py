@@ -6,8 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
+from harness.core.aims import EACH, NEEDS_DISKS
 from harness.core.fault_names import fault_name
 from harness.core.plan import RunSpec
+from harness.core.protocols import HasLeader
 from harness.core.traits import NemesisTraits
 from harness.nemesis.selectors import minority
 from harness.runs.plan import plugins
@@ -21,6 +23,23 @@ def can_damage(name: str) -> bool:
     return any(variant.damages for variant in plugins.nemesis(name).variants.values())
 
 
+def has_cluster(spec: RunSpec, system: System) -> bool:
+    """Whether the options suggest that elections and replication are under test."""
+    default = [service for service in spec.services if service.is_default and not service.trusted]
+    is_store = isinstance(system.target, HasLeader) or (
+        len(default) == 1 and not system.application
+    )
+    return not spec.services or (is_store and any(len(service.nodes) > 2 for service in default))
+
+
+def deserves_advice(name: str, spec: RunSpec, system: System) -> bool:
+    """False for the faults of clusters and their operators if the services form no cluster."""
+    nemesis = plugins.nemesis(name)
+    is_general = NemesisTraits.of(nemesis).least_nodes < 3
+    is_general &= not nemesis.unfit(system.target, simulated=system.simulated)
+    return is_general or has_cluster(spec, system)
+
+
 def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
     """Why ``all`` leaves out a nemesis, and how to get it. None if it does not."""
     nemesis = plugins.nemesis(name)
@@ -30,11 +49,15 @@ def why_left_out(name: str, spec: RunSpec, system: System) -> str | None:
     if refusal := system.refusal(name):
         refusal = system.runtime.lacks(nemesis.capability) or refusal
         return refusal.removeprefix(f"target {system.target.name}: ")
+    if spec.services and NemesisTraits.of(nemesis).sees_all_services:
+        return None
+    if nemesis.capability in NEEDS_DISKS and {one.trusted for one in spec.services} == {True}:
+        return "all services are trusted"
     if all(it.by_name for it in nemesis.variants.values()) or (
         NemesisTraits.of(nemesis).by_name_on_real_nodes and not system.simulated
     ):
         return "used only if --nemesis names it"
-    if not can_plan(replace(spec, from_all=()), (name,)):
+    if not can_plan(replace(spec, from_all=()), (f"{name}@{EACH}" if spec.services else name,)):
         return "use more nodes, or raise --time-limit"
     return None
 
@@ -43,9 +66,13 @@ def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
     """A line for each reason why ``all`` has left out nemeses."""
     used, names = dict(map(variant_of, spec.nemeses)), defaultdict[str, list[str]](list)
     for name in plugins.found("nemeses"):
-        if name not in used and (why := why_left_out(name, spec, system)):
+        if (
+            name not in used
+            and deserves_advice(name, spec, system)
+            and (why := why_left_out(name, spec, system))
+        ):
             names[why].append(fault_name(name))
-    if "disk" in spec.optional and minority(len(spec.node_names)):
+    if "disk" in spec.optional and minority(len(spec.node_names)) and has_cluster(spec, system):
         names["if the system promises to survive it, pass --nemesis all,disk"] = ["damaged data"]
     for why, some in names.items():
         yield f"all leaves out {', '.join(some)}: {why}"

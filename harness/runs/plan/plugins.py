@@ -19,7 +19,7 @@ from harness.checker.models import registry
 from harness.core.application import Application, is_application
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
-from harness.core.fault_names import fault_id, fault_name
+from harness.core.fault_names import fault_id, fault_name, parse_fault
 from harness.core.findings import register
 from harness.core.plan import RunSpec
 from harness.core.plugins import PLUGGED, declared
@@ -200,9 +200,8 @@ def application(workload: str) -> Application | None:
 
 
 def variant_of(name: str) -> tuple[str, str | None]:
-    """Splits ``partition:leader`` into ``partition`` and ``leader``."""
-    family, colon, variant = name.partition(":")
-    return family, variant if colon else None
+    """Splits ``partition:leader@db`` into ``partition`` and ``leader``."""
+    return parse_fault(name)[:2]
 
 
 def workload(name: str) -> Any:

@@ -9,8 +9,10 @@ from functools import cached_property, partial
 from typing import cast
 
 from harness.checker.checks.registry import TRACED
+from harness.core.aims import takes_turns
 from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.fault_names import parse_fault
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import searches_states
 from harness.core.protocols import Client, Nemesis, Workload
@@ -102,7 +104,8 @@ def prepare(spec: RunSpec) -> SystemRun:
     nemeses = make_nemeses(named.nemeses)
     workload_kind(named)
     if system.remote:  # Finding the nodes needs a connection, so more is checked before.
-        make_schedule(replace(named, branches=()), nemeses)
+        unaimed = tuple(name for name in named.nemeses if not parse_fault(name).aim)
+        make_schedule(replace(named, nemeses=unaimed, branches=()), nemeses)
         system.require_functions(make_workload(named, system.target))
     return prepare_on(system, with_nemeses(system.with_nodes(), system))
 
@@ -167,7 +170,8 @@ def _plan(
         notes=(*system.notes(spec.names), *(left_out_notes(spec, system) if is_all else ())),
         checkers=checkers,
         promise=system.promise,
-        adapts=(spec.intensity != "brutal" or bool(spec.optional)) and not system.simulated,
+        adapts=(spec.intensity != "brutal" or bool(spec.optional) or takes_turns(spec))
+        and not system.simulated,
         simulated=system.simulated,
         searches_crashes=searches,
     )

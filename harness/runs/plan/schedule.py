@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
+from harness.core.aims import takes_turns
 from harness.core.errors import UsageError, unknown
 from harness.core.fault_names import fault_name
 from harness.core.faults import FaultStep
@@ -20,6 +21,7 @@ from harness.nemesis.ranked import DRAWN_FOR_NS, ranked
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import before, branched
 from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.service_turns import ServiceTurns
 from harness.runs.plan.variants import turns_of
 from harness.runs.plan.workload import workload_kind
 
@@ -58,6 +60,9 @@ def make_schedule(
     """
     if spec.branches:
         return branched(make_schedule(before(spec, 0), nemeses, refusal), spec, nemeses)
+    if takes_turns(spec):
+        alone = partial(make_schedule, nemeses=nemeses, refusal=refusal)
+        return ServiceTurns(spec, nemeses, derive(spec.seed, "schedule"), alone).schedule()
     load_ns = round(spec.time_limit_s * SECOND)
     turns = turns_of(spec, nemeses)
     variants = {name: turns[name].label for name in turns}
@@ -84,7 +89,8 @@ def make_schedule(
         favoured = WorkloadTraits.of(workload_kind(spec)).strong_faults
         steps = ranked(rng, shared, nemeses, spec, short, is_possible, favoured)
     else:
-        steps = combined(rng, shared, plan, load_ns, len(spec.node_names), nemeses)
+        default = sum(len(service.nodes) for service in spec.services if service.is_default)
+        steps = combined(rng, shared, plan, load_ns, default or len(spec.node_names), nemeses)
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
     steps = thinned(rng, (*steps, *own), spec.intensity) if own else steps
     for name, stream in streams.items():

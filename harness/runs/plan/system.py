@@ -17,6 +17,7 @@ from harness.checker.checks.critical_errors import CriticalErrors
 from harness.checker.checks.registry import TRACED, checks_for_promise
 from harness.checker.checks.revisions import RevisionCheck
 from harness.checker.checks.without_quorum import QuorumCheck
+from harness.core.aims import NEEDS_DISKS
 from harness.core.application import is_application
 from harness.core.cluster import Runtime
 from harness.core.errors import EnvironmentFailure, HarnessError, UsageError
@@ -45,7 +46,6 @@ from harness.core.simulation import OwnsEventLoop
 from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients import MakeClient
-from harness.engine.conduct import NEEDS_DISKS
 from harness.engine.fresh_keys import with_fresh_keys
 from harness.engine.moving_nodes import FollowingClient
 from harness.runs.plan import plugins

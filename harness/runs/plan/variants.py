@@ -1,4 +1,4 @@
-"""Lets several named variants of one nemesis take turns, as in ``disk:io-error,disk:full``."""
+"""Lets the named variants and aims of one nemesis take turns, as in ``disk:io-error,disk:full``."""
 
 from __future__ import annotations
 
@@ -7,32 +7,40 @@ from dataclasses import replace
 from itertools import cycle
 from random import Random
 
+from harness.core.aims import sides_of
+from harness.core.fault_names import FaultName, parse_fault
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import MILLISECOND
 from harness.nemesis.combined import numbered
-from harness.runs.plan.plugins import variant_of
+from harness.runs.plan.aimed import plan_aimed, spread
 
 
 class Turns:
-    """Plans the faults of one nemesis. None among ``variants`` stands for its usual variants."""
+    """Plans the faults of one nemesis."""
 
-    def __init__(self, nemesis: Nemesis, variants: Sequence[str | None], spec: RunSpec) -> None:
+    def __init__(self, nemesis: Nemesis, variants: Sequence[FaultName], spec: RunSpec) -> None:
         self._nemesis, self._variants, self._spec = nemesis, variants, spec
         self._turns = cycle(variants)
-        self.label = variants[0] if len(variants) == 1 else ",".join(map(str, variants))
+        sides = sides_of(variants[0].aim, nemesis, spec)
+        is_plain = len(variants) == 1 and not variants[0].aim and len(sides) < 2
+        self.label = variants[0].variant if is_plain else ",".join(map(str, variants))
         """The only variant, or a text that equals no variant. So schedules prefer none."""
 
     def plan(self, rng: Random, load_ns: int, variant: str | None) -> tuple[FaultStep, ...]:
         """The faults of one variant or, for :attr:`label`, those of all variants in turn."""
-        spec = self._spec
-        if variant != self.label or len(self._variants) == 1:
-            return self._nemesis.plan(rng, spec.node_names, load_ns, variant, spec.intensity)
+        if variant != self.label:
+            return self._plan(rng, load_ns, self._variants[0]._replace(variant=variant))
+        if len(self._variants) == 1:
+            return self._plan(rng, load_ns, self._variants[0])
         seed = rng.getrandbits(64)  # With the same seed, all plans have the same times.
-        plans = {named: self.plan(Random(seed), load_ns, named) for named in self._variants}
+        plans = {named: self._plan(Random(seed), load_ns, named) for named in self._variants}
         places = range(min(map(len, plans.values())))
         return tuple(plans[next(self._turns)][place] for place in places)
+
+    def _plan(self, rng: Random, load_ns: int, name: FaultName) -> tuple[FaultStep, ...]:
+        return plan_aimed(self._nemesis, name, self._spec, rng, load_ns)
 
     def completed(
         self, schedule: tuple[FaultStep, ...], rng: Random, load_ns: int
@@ -43,7 +51,7 @@ class Turns:
         if not own or not missing:
             return schedule
         last = own[-1]
-        sharing = [last, *(self.plan(rng, load_ns, variant)[0] for variant in missing)]
+        sharing = [last, *(self._plan(rng, load_ns, variant)[0] for variant in missing)]
         share_ms = last.duration_ns // MILLISECOND // len(sharing)
         steps = [step for step in schedule if step is not last]
         for place, step in enumerate(sharing):
@@ -54,7 +62,7 @@ class Turns:
 
 def turns_of(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> dict[str, Turns]:
     """The turns of each nemesis of a run, by its name."""
-    named: dict[str, list[str | None]] = {}
-    for name, variant in map(variant_of, spec.nemeses):
-        named.setdefault(name, []).append(variant)
+    named: dict[str, list[FaultName]] = {}
+    for name in map(parse_fault, spec.nemeses):
+        named.setdefault(name.family, []).extend(spread(nemeses[name.family], name, spec))
     return {name: Turns(nemeses[name], variants, spec) for name, variants in named.items()}

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.analysis.operation_context import restarted_by
+from harness.core.fault_names import parse_fault
 from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
@@ -48,7 +49,7 @@ def with_needed_faults(record: RunRecord) -> RunRecord:
         return record
     load_s = min(plan.spec.time_limit_s, first.at_ns / SECOND + 1)
     shorter = replace(first.plan, spec=replace(first.plan.spec, time_limit_s=load_s))
-    killed = any(it.partition(":")[0] == "kill" for it in shorter.spec.nemeses)
+    killed = any(parse_fault(name).family == "kill" for name in shorter.spec.nemeses)
     nemeses = shorter.spec.nemeses if killed else (*shorter.spec.nemeses, "kill")
     killing = replace(shorter, spec=replace(shorter.spec, nemeses=nemeses))
     trials = Trials(signature, None, time.monotonic() + LIMIT_S, each=1)

@@ -17,7 +17,7 @@ from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.nemesis.rounds.base import Steering
 from harness.runs.plan import plugins
-from harness.runs.plan.all_faults import why_left_out
+from harness.runs.plan.all_faults import deserves_advice, has_cluster, why_left_out
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload
@@ -89,10 +89,17 @@ class Repertoire:
         self.system = next(iter(systems.values()), None) or System(spec)
         self.workloads = [*systems] or [spec.workload]
         self.levels = self._levels()
+        self._found = self.system.with_nodes()
+        self.services = self._found.services
+        self.has_cluster = has_cluster(self._found, self.system)
         self.sizes = self._sizes()
         # Consent to a suite on servers that are in use must not grow into consent to all faults.
         in_use = spec.is_remote or self.system.servers.outlive_run
         self.chooses_faults = "all" in spec.nemeses or not ("nemeses" in spec.given or in_use)
+
+    def with_nodes(self, spec: RunSpec) -> RunSpec:
+        """Adds the names of the nodes and services, without which no aim can be planned."""
+        return replace(spec, names=self._found.names, services=self.services)
 
     def _systems(self) -> Iterator[tuple[str, System]]:
         """Yields each workload that fits, with the system as this workload sees it."""
@@ -124,7 +131,7 @@ class Repertoire:
     def _sizes(self) -> list[int]:
         spec, system = self.spec, self.system
         if has_fixed_nodes(spec, system):
-            return [len(system.with_nodes().node_names)]
+            return [len(self._found.node_names)]
         named = tuple(it for it in spec.nemeses if it != "all" and "nemeses" in spec.given)
         enough = [it for it in SIZES if can_plan(replace(spec, nodes=it), named)]
         return [1] if stands_alone(spec, system) else enough or [spec.nodes]
@@ -146,6 +153,7 @@ class Repertoire:
                 nemesis = plugins.nemesis(name)
                 fits = NemesisTraits.of(nemesis).least_nodes <= largest.nodes
                 fits &= not (system.application and isinstance(nemesis, Steering))
+                fits &= deserves_advice(name, self._found, system)
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
                     needs[why].append(fault_name(name))
         for name, need in self._other_workloads():

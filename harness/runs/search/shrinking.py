@@ -286,6 +286,8 @@ def _as_script(search: _Search) -> None:
 def _fewer_nodes(search: _Search) -> None:
     if search.plan.spec.is_remote:
         return  # The user's machines are the nodes.
+    if search.plan.spec.services or any(step.fault.aim for step in search.plan.schedule):
+        return  # The nodes cannot take each other's names.
     while len(search.plan.nodes) > 1:
         plan = search.plan
         if not any(search(_without_node(plan, node)) for node in plan.nodes):

@@ -8,17 +8,18 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import product
+from itertools import chain, product, zip_longest
 from typing import Any
 
-from harness.core.fault_names import BUILT_IN, fault_name
+from harness.core.aims import EACH
+from harness.core.fault_names import BUILT_IN, fault_name, parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.points import searches_states
 from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
 from harness.privacy.public import public, redactor_for
 from harness.runs.plan import plugins
-from harness.runs.plan.all_faults import can_damage
+from harness.runs.plan.all_faults import can_damage, deserves_advice
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
@@ -26,6 +27,7 @@ from harness.runs.search.swarm import TRANSACTIONS, swarm
 from harness.runs.series.themes import (
     QUIET,
     READS,
+    SERVICE_THEMES,
     STATES,
     STATES_SHARE,
     STATES_SHARE_ALONE,
@@ -88,12 +90,13 @@ class Explorer:
     def untested(self, suite: Suite) -> list[str]:
         """What would have been possible but has no conclusive run, and then the :attr:`hints`."""
         can, tested = self._can, [made.spec for made in suite.combinations if made.tested]
-        largest = replace(self.spec, nodes=max(can.sizes))
+        largest = can.with_nodes(replace(self.spec, nodes=max(can.sizes)))
         # More time does not help a fault whose own run was inconclusive.
         tried = [made.spec.asked_nemeses for made in suite.combinations if not made.tested]
-        done = {names[0].partition(":")[0] for names in tried if names}
+        done = {parse_fault(names[0]).family for names in tried if names}
         done.update(suite.covered.faults if suite.covered else ())
         faults = [name for name in BUILT_IN if can.chooses_faults and name not in done]
+        faults = [name for name in faults if deserves_advice(name, largest, can.system)]
         missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
         for name, values in {**self._choices(), "workload": can.workloads}.items():
             used = {getattr(spec, name) for spec in (*tested, self.first.spec)}
@@ -122,6 +125,9 @@ class Explorer:
         if run.diskless and spec.server and "{data}" not in spec.server and not self._is_diskless:
             self._is_diskless = True
             self.hints.insert(0, "power, crash, disk: let the server keep its files in {data}")
+        first = parse_fault(next(iter(spec.asked_nemeses), ""))
+        if is_inconclusive and first.aim == EACH and not run.faults:  # No service writes files.
+            self._is_diskless |= first.family in _ON_FILES
         is_unfit = self._can.chooses_faults and any(map(self._lacks_disk, spec.asked_nemeses[:1]))
         if is_inconclusive and is_unfit:
             return False
@@ -170,7 +176,10 @@ class Explorer:
     def _themed(self) -> Iterator[RunSpec]:
         turns: Counter[object] = Counter()
         workloads, due = self._can.workloads, 0.0
-        for length, theme in product(LENGTHS, THEMES):
+        pairs = zip_longest(
+            THEMES if self._can.has_cluster else (), SERVICE_THEMES if self._can.services else ()
+        )
+        for length, theme in product(LENGTHS, dict.fromkeys(filter(None, chain(*pairs)))):
             if workloads and (spec := self._spec(theme, length, workloads, turns)):
                 yield spec
             if transactions := [it for it in workloads if it in TRANSACTION_MODELS]:
@@ -211,7 +220,11 @@ class Explorer:
                 return None
             if not (faults == ["all"] and "all" in spec.nemeses):  # Keep the user's all,disk.
                 spec = replace(spec, nemeses=tuple(faults))
-        if turns.total() and "all" not in spec.nemeses and not can_plan(spec, spec.nemeses):
+        if (
+            turns.total()
+            and "all" not in spec.nemeses
+            and not can_plan(can.with_nodes(spec), spec.nemeses)
+        ):
             return None
         # A server that loses the files of its first start would fail every run with a power loss.
         has_failed = any(it[ExitCode.VIOLATION] for faults, it in self._ended.items() if faults)
@@ -225,7 +238,9 @@ class Explorer:
         """Lets the swarm choose the clients, the transactions and perhaps the faults."""
         system = self._can.system
         if faults := faults and self._can.chooses_faults:
-            every = with_nemeses(replace(spec, nemeses=("all",)), system).nemeses
+            every = with_nemeses(
+                replace(self._can.with_nodes(spec), nemeses=("all",)), system
+            ).nemeses
             usable = (name for name in every if not (can_damage(name) or self._lacks_disk(name)))
             spec = replace(spec, nemeses=tuple(usable))
         drawn = swarm(replace(spec, seed=seed), system, nemeses=faults)
@@ -236,7 +251,9 @@ class Explorer:
     def _is_possible(self, fault: str, spec: RunSpec) -> bool:
         if self._lacks_disk(fault):
             return False
-        return fault == "all" or (not self._can.system.refusal(fault) and can_plan(spec, (fault,)))
+        return fault == "all" or (
+            not self._can.system.refusal(fault) and can_plan(self._can.with_nodes(spec), (fault,))
+        )
 
     def _lacks_disk(self, fault: str) -> bool:
         return self._is_diskless and fault.startswith(_ON_FILES)

@@ -46,6 +46,21 @@ STATES = Theme("crash:every", 30, LOSSES, nodes=1)
 STATES_SHARE, STATES_SHARE_ALONE = 0.2, 0.5
 """Its share of the time if the system can have one node, and if it cannot have more."""
 
+SERVICE_THEMES = (
+    Theme("all", 30, LOSSES),
+    QUIET,
+    Theme("partition@each", 15, LOSSES),
+    Theme("pause@each", 15, READS),
+    Theme("kill@each", 15, LOSSES, "brutal"),
+    Theme("power:all@each", 10, LOSSES, "brutal"),
+    Theme("partition:reject@each", 15, LOSSES),
+    Theme("restart@each,answers@each", 20, LOSSES),
+    Theme("crash@each", 20, LOSSES),
+    Theme("slow@each", 15),
+    Theme("all", 60),
+)
+"""For a system of several services. If one is a cluster, they alternate with :data:`THEMES`."""
+
 THEMES = (
     Theme("all", 20, LOSSES),
     QUIET,

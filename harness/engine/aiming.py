@@ -1,0 +1,152 @@
+"""Gives each fault a view of the nodes at which it is aimed, as if they were the whole cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from inspect import getmembers, ismethod
+from itertools import product
+from typing import Any, cast
+
+from harness.core import aims
+from harness.core.cluster import Cluster, CountsTraffic, Link
+from harness.core.errors import HarnessError
+from harness.core.faults import AIM, VOTERS, FaultSpec
+from harness.core.observations import Observations
+from harness.core.operators import operator_of
+from harness.core.plan import RunSpec
+from harness.core.power import tracker_of
+from harness.core.protocols import FaultContext, HasLeader, Nemesis, NodeStatus, Target
+from harness.core.traits import NemesisTraits
+from harness.core.values import Value
+from harness.engine.views import view_of
+
+SURVEY_S = 1.5
+"""How long packets are counted at the start of the load."""
+
+
+@dataclass(slots=True)
+class Aiming:
+    """What a run knows about its services.
+
+    Attributes:
+        used: the links on which packets were seen. None if they cannot be counted.
+        leaders: the nodes that were named as leaders before the first fault.
+        reach: the nodes that each fault may disturb, by its id.
+    """
+
+    cluster: Cluster
+    target: Target
+    nemeses: Mapping[str, Nemesis]
+    spec: RunSpec
+    used: set[Link] | None = None
+    leaders: set[str] = field(default_factory=set)
+    reach: dict[str, tuple[str, ...]] = field(default_factory=dict)
+
+    async def survey(self, seen: Observations, limit_s: float) -> None:
+        """Finds the leaders, and the links that carry traffic."""
+
+        async def find_leaders() -> None:
+            if isinstance(self.target, HasLeader):
+                statuses = await self.target.statuses(self.cluster, limit_s)
+                self.leaders = {status.leader for status in statuses.values() if status.leader}
+            for group in self._groups():
+                seen.sharded.update(group if len(self.leaders & {*group}) > 1 else ())
+
+        counting = [self.count_packets(min(SURVEY_S, limit_s))] if self.spec.services else []
+        await asyncio.gather(find_leaders(), *counting)
+
+    async def count_packets(self, seconds: float) -> Mapping[Link, int]:
+        """Adds to the used links. No fault may be in force, because its probes would count."""
+        if isinstance(network := self.cluster.network, CountsTraffic):
+            with suppress(HarnessError, OSError, TimeoutError):  # The run may have no firewall.
+                packets = await network.traffic(seconds)
+                self.used = {*(self.used or ()), *filter(packets.get, packets)}
+                return packets
+        return {}
+
+    def _groups(self) -> list[tuple[str, ...]]:
+        return [service.nodes for service in self.spec.services] or [self.cluster.nodes]
+
+    def _talk(self, one: Collection[str], other: Collection[str]) -> bool:
+        links = (*product(one, other), *product(other, one))
+        return self.used is None or not self.used.isdisjoint(links)
+
+    def _is_called(self, nodes: Collection[str]) -> bool:
+        return any(
+            service.serves_clients and {*service.nodes} & {*nodes} for service in self.spec.services
+        )
+
+    def voters(self, nodes: Collection[str]) -> tuple[str, ...]:
+        """The first group with one of these nodes that can fail over. Empty if there is none."""
+        for group in self._groups():
+            is_cluster = self._is_called(group) and self._talk(group, group)
+            can_fail_over = is_cluster or self.leaders & {*group} or not self.spec.services
+            if can_fail_over and len(group) > 1 and {*group} & {*nodes}:
+                return group
+        return ()
+
+    async def is_useful(self, fault: FaultSpec) -> bool:
+        """Whether the conditions of a fault hold."""
+        if not fault.only_if:
+            return True
+        sides = aims.sides_of(fault.aim, self.nemeses[fault.kind], self.spec)
+        holds = {aims.TRAFFIC: self._talk(sides[0], sides[-1])}
+        holds[aims.CALLED] = self._is_called(sides[0])
+        if aims.FILES in fault.only_if and (disks := tracker_of(self.cluster)):
+            holds[aims.FILES] = False
+            with suppress(HarnessError):  # A container may have no data folder.
+                losses = [await disks.last_loss(node) for node in sides[0]]
+                holds[aims.FILES] = any(loss.was_used for loss in losses)
+        return all(holds.get(condition, True) for condition in fault.only_if)
+
+    def narrowed(
+        self, context: FaultContext, fault: FaultSpec
+    ) -> tuple[FaultContext, dict[str, Value]]:
+        """The context for a fault, and what its record must say about its aim."""
+        if not (fault.aim or self.spec.services):
+            return context, {}
+        nemesis = self.nemeses[fault.kind]
+        traits, sides = NemesisTraits.of(nemesis), aims.sides_of(fault.aim, nemesis, self.spec)
+        if traits.link_variants and len(sides) == 1 and not self._talk(sides[0], sides[0]):
+            sides = aims.cutting_off(sides[0][context.number % len(sides[0])], self.spec)
+        nodes = self.reach[context.id] = aims.nodes_of(sides, nemesis, self.spec)
+        context = replace(context, aim=sides)
+        if traits.sees_all_services:
+            return context, {AIM: fault.aim, VOTERS: ()}
+        cluster = view_of(context.cluster, nodes=nodes)
+        traffic = {link: count for link, count in context.traffic.items() if {*link} <= {*nodes}}
+        context = replace(context, cluster=cluster, target=self._target(cluster), traffic=traffic)
+        return context, {AIM: fault.aim, VOTERS: self.voters(sides[0])}
+
+    def _target(self, view: Cluster) -> Target:
+        """The target for a view. Its clients still know all nodes, but only the view's can lead."""
+
+        def call(method: Callable[..., object], /, *arguments: object, **named: object) -> object:
+            return method(*(self.cluster if one is view else one for one in arguments), **named)
+
+        def widened(real: object) -> dict[str, Any]:
+            return {name: partial(call, method) for name, method in getmembers(real, ismethod)}
+
+        own = widened(self.target) | {"statuses": partial(self._statuses, view.nodes)}
+        if operator := operator_of(self.target):
+            own["operator_actions"] = view_of(operator, **widened(operator))
+        is_led = not self.spec.services or self.leaders & {*view.nodes}
+        return view_of(self.target, () if is_led else ("statuses",), **own)
+
+    async def _statuses(
+        self, nodes: Collection[str], _: Cluster, timeout_s: float
+    ) -> dict[str, NodeStatus]:
+        """A running node that clients do not call has the role that the other nodes give it."""
+        statuses = await cast(HasLeader, self.target).statuses(self.cluster, timeout_s)
+        named = [status.leader for status in statuses.values() if status.leader in nodes]
+        found = {node: status for node, status in statuses.items() if node in nodes}
+        for node in nodes if self.spec.services else ():
+            is_unasked = node not in found and not self._is_called((node,))
+            if is_unasked and (await self.cluster.processes.state(node)).state == "running":
+                leader = node if node in named else next(iter(named), None)
+                found[node] = NodeStatus(node, "leader" if node in named else "follower", 0, leader)
+        return found
