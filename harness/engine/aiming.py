@@ -76,9 +76,7 @@ class Aiming:
         return self.used is None or not self.used.isdisjoint(links)
 
     def _is_called(self, nodes: Collection[str]) -> bool:
-        return any(
-            service.serves_clients and {*service.nodes} & {*nodes} for service in self.spec.services
-        )
+        return any(node in self.spec.called_nodes for node in nodes)
 
     def voters(self, nodes: Collection[str]) -> tuple[str, ...]:
         """The first group with one of these nodes that can fail over. Empty if there is none."""

@@ -140,10 +140,8 @@ class Injector:
         self._seen.points.visits.update(self.visits)
         if spec is not None:
             self.aiming = Aiming(self.cluster, self.target, self.nemeses, spec)
-            called = [node for one in spec.services if one.serves_clients for node in one.nodes]
-            self._seen.entries = (
-                dict.fromkeys({*spec.node_names} - {*called}, called) if called else {}
-            )
+            called = spec.called_nodes
+            self._seen.entries = dict.fromkeys({*spec.node_names} - {*called}, called)
             self._time.recovery_ns = spec.recovery_timeout_s * SECOND
             if not adapts:
                 # A plan that was shrunk or written by hand may have faults after its load.

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from harness.analysis.reachability import spared_majority
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, is_answer
+from harness.core.services import called_nodes
 from harness.core.units import SECOND
 from harness.engine.clients import POLL_S, Worker
 
@@ -62,7 +63,8 @@ class LastWrites:
     def _visits(self, fault: FaultRecord) -> list[_Visit]:
         nodes = self.worker.cluster.nodes
         spared = spared_majority(fault, nodes)
-        return [_Visit(node, fault.id) for node in nodes if spared and node not in spared]
+        called = [node for node in called_nodes(self.worker.cluster) if node in fault.voters(nodes)]
+        return [_Visit(node, fault.id) for node in called if spared and node not in spared]
 
     def _undone_s(self, visit: _Visit) -> float:
         """The time since the fault was undone, or 0."""

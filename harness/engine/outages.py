@@ -110,7 +110,7 @@ class Outages:
                 return False
         return (
             outage.node is not None
-            or {*map(called_node, outage.calls)} >= {*self.plan.nodes}
+            or {*map(called_node, outage.calls)} >= {*self.plan.called_nodes}
             or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
         )
 
