@@ -2,125 +2,67 @@
 
 A random kill rarely falls between a commit and the enqueue that follows it. So this fault waits for
 a call, and acts while the network holds its request or its answer. Each service visits its own
-points, one at a time. The number of a point's visits decides the next action.
+points, in rounds. A restart or a hold takes seconds, so a round catches several threads of a node.
 """
 
 from __future__ import annotations
 
 import asyncio
-import re
-from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager
+from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
-from itertools import count, product
+from itertools import groupby, product
 from random import Random
 from typing import Literal, NamedTuple
 
-from harness.core.calls import CALLS, HITS, Catch, Hit, Trap, TrapsCalls, telling_values
+from harness.core.calls import CALLS, HITS, Catch, Hit
 from harness.core.cluster import Link
 from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
-from harness.core.services import service_names
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
+from harness.nemesis.call_traffic import Traffic, quoted, recent_values, values_in
 from harness.nemesis.faults import (
     give_up_if_late,
     having,
     in_state,
     let_go,
     not_back,
-    required,
     stop,
-    until,
 )
-from harness.nemesis.planner import Draft, Family
+from harness.nemesis.planner import Draft, Family, Window
 from harness.nemesis.selectors import DOWN, PAUSED
 
 ACTIONS = AFTER, HOLD, LOSE, BEFORE = "kill-after", "hold", "lose", "kill-before"
-POLL_S = 0.03
-AIM_S = 0.3
-"""How long a service waits for the point whose turn it is."""
+KILLS = AFTER, BEFORE
+AIM_S = 0.4
+"""How long a round waits for its first call, and then for further ones."""
 PATIENCE_S = 5.0
 """How long it waits for the first call of a restarted node, or for a step that it repeats."""
-SHORTEST_S = 5.0
-"""A fault lasts this long, because at its end all services wait for the slowest step."""
+FAULT_NS, GAP_NS = 20 * SECOND, 3 * SECOND
+"""The last rounds of a fault fill the gap."""
 FIRST_HOLD_MS, LONGEST_HOLD_MS = 3000, 20_000
-"""The hold doubles with each of its turns at a point, because most expiries cannot be seen."""
+"""The hold doubles with every second turn at a point, because most expiries cannot be seen."""
 TAKEOVER_MS = 1500
 """The time for another node's work after a lock has expired."""
-RECENT_CALLS = 5000
+AHEAD_S = 0.3
+"""A paused node continues this long before its requests, or its threads would repair their harm."""
+MOST_NAMED = 4
 
 
 class Step(NamedTuple):
-    """An action at a point. ``service`` is empty if all nodes are alike."""
+    """An action at a call. ``service`` is empty if all nodes are alike."""
 
     service: str
-    point: str
+    call: str
     action: str
     hold_ms: int = 0
+    round: int = 0
 
-
-class _Traffic:
-    """The calls on some links, and the traps for them."""
-
-    def __init__(self, context: FaultContext, links: list[Link]) -> None:
-        self._network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
-        self._known, self._links, self._numbers = context.seen.points, links, count()
-        self._traps: dict[str, Trap] = {}
-        self._caught: dict[str, Catch] = {}
-        self._asking = asyncio.Lock()
-        self.services = service_names(context.services)
-        self.only_reads = defaultdict[str, dict[str, bool]](dict)
-        """The points of each service."""
-        self.calls = Counter[str]()
-        self.pairs = Counter[tuple[str, str]]()
-
-    async def update(self) -> None:
-        """Sends the traps to the network, and learns of the latest calls."""
-        async with self._asking:
-            seen, self._caught = await self._network.trap(self.services, self._traps)
-        for call in seen:
-            self.calls[call.caller] += call.times
-            self.pairs[call.previous, call.point] += call.times
-            if (call.caller, call.callee) in self._links:
-                self._known.add({call.point: call.times})
-                self.only_reads[self.services.get(call.caller, "")][call.point] = call.only_reads
-
-    async def wait(self, is_over: Callable[[], object], limit_s: float) -> None:
-        async def ask() -> object:
-            await self.update()
-            return is_over()
-
-        await until(ask, limit_s, POLL_S)
-
-    @asynccontextmanager
-    async def catching(
-        self, nodes: list[str], steps: Mapping[str, Step], limit_s: float
-    ) -> AsyncIterator[Catch | None]:
-        """Holds the first call at one of the steps' points during the block."""
-        answers = {point: step.action in (AFTER, LOSE) for point, step in steps.items()}
-        links, name = [link for link in self._links if link[0] in nodes], str(next(self._numbers))
-        trap = self._traps[name] = Trap(links, answers)
-        try:
-            await self.wait(lambda: name in self._caught, limit_s)
-            yield (catch := self._caught.get(name))
-            # The kernel would still deliver the request of a killed program.
-            trap.resets = bool(catch and steps[catch.point].action in (BEFORE, LOSE))
-            await self.update()
-        finally:
-            del self._traps[name]
-        await self.update()
-
-    def place(self, point: str, *, is_answered: bool) -> str:
-        """Describes a moment by its call, and by the call that is usually on its other side."""
-        own = 0 if is_answered else 1
-        pairs = Counter({pair: n for pair, n in self.pairs.items() if pair[own] == point})
-        for (first, second), times in pairs.most_common(1):
-            if first not in ("", second) and 2 * times > pairs.total():
-                return f"after {_quoted(first)} and before {_quoted(second)}"
-        return f"{'after' if is_answered else 'before'} {_quoted(point)}"
+    @property
+    def point(self) -> str:
+        return f"{self.call} ({self.action})"
 
 
 @dataclass(kw_only=True)
@@ -142,103 +84,123 @@ class CallsFault:
         while not context.is_first(CALLS):
             give_up_if_late(context, "another fault at calls")
             await asyncio.sleep(AIM_S)
-        links, self.began_ns = _aimed_links(context), context.seen.now()
+        links = _aimed_links(context)
         self.nodes = tuple(dict.fromkeys(caller for caller, _ in links))
-        self.traffic = _Traffic(context, links)
-        await _Traffic(context, []).update()  # The calls of the set-up will not occur again.
-        for service in dict.fromkeys(self.traffic.services.get(node, "") for node in self.nodes):
+        self.traffic = Traffic(context, links)
+        await Traffic(context, []).update()  # The calls of the set-up will not occur again.
+        for service in dict.fromkeys(map(self.traffic.service, self.nodes)):
             self.tasks.append(asyncio.create_task(self._visit(context, service)))
         data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
         effects = having(self.nodes, Effect.INTERRUPTED)
         return Resolved(Calls.variants[self.how].words, data, effects=effects)
 
     async def _visit(self, context: FaultContext, service: str) -> None:
-        known, traffic = context.seen.points, self.traffic
-        for step in self.steps:
-            if step.service == service and not context.is_late():
-                await self._take(context, service, {step.point: step}, PATIENCE_S)
+        repeated = (step for step in self.steps if step.service == service)
+        for _, steps in groupby(repeated, lambda step: step.round):
+            if not context.is_late():
+                await self._round(context, [*steps], 1, PATIENCE_S)
+        known = context.seen.points
 
-        def turn(point: str, *, misses: bool = True) -> tuple[int, int]:
-            # A fault at a read mostly equals one at the change before or after it.
-            visits, frequency = known.turn(point) if misses else known.rank(point)
-            return 2 * visits + 3 if traffic.only_reads[service][point] else visits, frequency
+        def turn(step: Step, *, misses: bool = True) -> tuple[int, int]:
+            # These faults mostly equal one at the change before or after them.
+            is_weak = self.traffic.only_reads[service][step.call] or step.action == BEFORE
+            visits = known.visits[step.point] + (known.misses[step.point] if misses else 0)
+            return 2 * visits + 2 if is_weak else visits, known.rank(step.call)[1]
 
         while not (self.steps or self.is_over):
-            points = sorted(traffic.only_reads[service])
-            if not points:
-                await asyncio.sleep(AIM_S)
-                await traffic.update()
+            if not (every := self._steps(context, service)):
+                await self.traffic.wait(lambda: False, AIM_S)
                 continue
-            chosen = min(self.rng.sample(points, len(points)), key=turn)
-            due = [chosen, *(point for point in points if turn(point, misses=False) < turn(chosen))]
-            steps = {point: self._step(service, point, known.visits[point]) for point in due}
-            if not await self._take(context, service, steps, AIM_S):
-                known.misses[chosen] += 1
+            first = min(self.rng.sample(every, len(every)), key=turn)
+            actions = KILLS if first.action in KILLS else (first.action,)
+            similar = [step for step in every if step.action in actions]
+            similar.sort(key=lambda step: (turn(step, misses=False), step != first))
+            due = [step for step in similar if turn(step, misses=False)[0] <= turn(first)[0] + 1]
+            if not await self._round(context, due, due.index(first) + 1, AIM_S):
+                known.misses.update(step.point for step in every if step.call == first.call)
 
-    def _step(self, service: str, point: str, visits: int) -> Step:
+    def _steps(self, context: FaultContext, service: str) -> list[Step]:
+        calls, visits = sorted(self.traffic.only_reads[service]), context.seen.points.visits
         actions = ACTIONS if self.how == "every" else (self.how,)
-        rounds, place = divmod(visits, len(actions))
-        return Step(service, point, actions[place], FIRST_HOLD_MS << rounds % 3)
-
-    async def _take(
-        self, context: FaultContext, service: str, steps: Mapping[str, Step], limit_s: float
-    ) -> bool:
-        """Takes the step whose call comes first. Returns whether there was one."""
-        traffic, processes = self.traffic, context.cluster.processes
-        nodes = [
-            node for node in context.cluster.nodes if traffic.services.get(node, "") == service
+        steps = (Step(service, call, action) for call, action in product(calls, actions))
+        return [
+            step._replace(hold_ms=FIRST_HOLD_MS << visits[step.point] // 2 % 3) for step in steps
         ]
+
+    async def _round(
+        self, context: FaultContext, steps: list[Step], needed: int, limit_s: float
+    ) -> bool:
+        """Catches one of the first ``needed`` steps, and then others on the same node."""
+        traffic, service = self.traffic, steps[0].service
+        nodes = [node for node in context.cluster.nodes if traffic.service(node) == service]
         free = [node for node in nodes if node not in context.held(DOWN) | context.held(PAUSED)]
-        async with traffic.catching(free, steps, limit_s) as catch:
-            if catch:
-                step, node = steps[catch.point], catch.node
-                if step.hold_ms < catch.lock_ms + TAKEOVER_MS <= LONGEST_HOLD_MS:
-                    step = step._replace(hold_ms=catch.lock_ms + TAKEOVER_MS)
-                hit = self._hit(context, step, catch)
-                if step.action == HOLD:
-                    # A pause stops the renewal of locks. A single node's threads must continue.
-                    await _hold(context, node, step.hold_ms, pauses=len(nodes) > 1)
-                elif step.action != LOSE:
-                    context.take(DOWN, (node,))
-                    await processes.kill(node)
-                self.done.append((step, hit))
-                context.seen.points.visits[step.point] += 1
+        by_call = {step.call: step for step in reversed(steps)}
+        answers = {call: step.action in (AFTER, LOSE) for call, step in by_call.items()}
+        first = [step.call for step in steps[:needed]]
+        async with traffic.catching(free, answers, first, limit_s, AIM_S) as caught:
+            taken = [(by_call[catch.call], catch) for catch, _ in caught]
+            if taken:
+                # A pause stops the renewal of locks. But a single node's threads must continue.
+                await self._act(context, taken, may_pause=len(nodes) > 1)
+            for catch, trap in caught:  # The kernel would deliver the request of a killed program.
+                trap.resets = by_call[catch.call].action in (BEFORE, LOSE)
         for node in await in_state(context, free, "gone"):  # A lost answer may end a program, too.
-            await self._restart(context, node)
-        return bool(catch)
+            await let_go(context, DOWN, context.cluster.processes.start, node)
+            await traffic.await_call(node, PATIENCE_S)
+        return bool(taken)
 
-    async def _restart(self, context: FaultContext, node: str) -> None:
-        calls = self.traffic.calls[node]
-        await let_go(context, DOWN, context.cluster.processes.start, node)
-        await self.traffic.wait(lambda: self.traffic.calls[node] > calls, PATIENCE_S)
+    async def _act(
+        self, context: FaultContext, taken: list[tuple[Step, Catch]], *, may_pause: bool
+    ) -> None:
+        (first, (node, *_)), processes = taken[0], context.cluster.processes
+        expiries = (catch.lock_ms + TAKEOVER_MS for _, catch in taken)
+        hold_ms = max([first.hold_ms, *(ms for ms in expiries if ms <= LONGEST_HOLD_MS)])
+        if first.action in KILLS:
+            context.take(DOWN, (node,))
+            await processes.kill(node)
+        elif pauses := first.action == HOLD and may_pause:
+            context.take(PAUSED, (node,))
+            await processes.pause(node)
+        number, values = len(self.done), recent_values(context.seen)
+        for planned, catch in taken:
+            step = planned._replace(hold_ms=hold_ms, round=number)
+            words, kind = self._words(step, catch)
+            hit = Hit(node, context.seen.now(), words, kind, values_in(catch, values))
+            self.done.append((step, hit))
+            context.seen.points.visits[step.point] += 1
+        if first.action == HOLD:
+            await asyncio.sleep(hold_ms / 1000 - AHEAD_S)
+            if pauses:
+                await let_go(context, PAUSED, processes.resume, node)
+            await asyncio.sleep(AHEAD_S)
 
-    def _hit(self, context: FaultContext, step: Step, catch: Catch) -> Hit:
-        place = self.traffic.place(step.point, is_answered=step.action == AFTER)
+    def _words(self, step: Step, catch: Catch) -> tuple[str, str]:
+        place = self.traffic.place(step.call, is_answered=step.action == AFTER)
         lost = "the answer to" if catch.is_answer else "its connection at"
         words, kind = {
             HOLD: (f"was held for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
-            LOSE: (f"lost {lost} {_quoted(step.point)}", "loses an answer"),
+            LOSE: (f"lost {lost} {quoted(step.call)}", "loses an answer"),
         }.get(step.action, (f"was killed {place}", "is killed between two calls"))
-        kind, values = f"{step.service or 'a node'} {kind}", dict.fromkeys(_values(context, catch))
-        return Hit(catch.node, context.seen.now(), f"{catch.node} {words}", kind, (*values,))
+        return f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
 
     async def prove(self, context: FaultContext) -> Proof:
-        """Lets each service finish its step."""
-        left_s = SHORTEST_S - (context.seen.now() - self.began_ns) / SECOND
-        await asyncio.wait(self.tasks, timeout=max(0, min(left_s, context.left_s())))
+        """Waits for a first hit, and lets each service finish its round."""
+        await self.traffic.wait(lambda: self.done or context.is_late(), PATIENCE_S)
         self.is_over = True
         ended, _ = await asyncio.wait(self.tasks, timeout=LONGEST_HOLD_MS / 1000)
         for task in ended:
             task.result()
-        points = Counter({point: 0 for own in self.traffic.only_reads.values() for point in own})
-        points.update(step.point for step, _ in self.done)
-        figures = {POINTS: freeze(dict(points)), POINT_KIND: "call"}
-        figures[STEPS] = tuple((*step,) for step, _ in self.done)
-        figures[HITS] = tuple((*hit,) for _, hit in self.done)
-        words = "; ".join(hit.words for _, hit in self.done)
-        if not words and context.is_late():
-            return TOO_LATE
-        return Proof(bool(words), words or "no call between nodes was caught", figures)
+        if not self.done:
+            return TOO_LATE if context.is_late() else Proof(False, "no call was caught")
+        steps, hits = zip(*self.done, strict=True)
+        points = Counter(step.point for step in steps)
+        for service in self.traffic.only_reads:
+            points.update({step.point: 0 for step in self._steps(context, service)})
+        figures = {POINTS: freeze(dict(points)), POINT_KIND: "call point"}
+        figures |= {STEPS: tuple(map(tuple, steps)), HITS: tuple(map(tuple, hits))}
+        kinds = [f"{kind} ({times}×)" for kind, times in Counter(hit.kind for hit in hits).items()]
+        words = sorted(kinds) if len(hits) > MOST_NAMED else [hit.words for hit in hits]
+        return Proof(True, "; ".join(words), figures)
 
     async def end(self, context: FaultContext) -> Proof:
         """Removes the traps, and lets all servers run."""
@@ -246,7 +208,7 @@ class CallsFault:
         try:
             await stop(self.tasks)
             if context.is_first(CALLS):
-                await _Traffic(context, []).update()
+                await Traffic(context, []).update()
         finally:
             context.release(CALLS)
         for node in await in_state(context, self.nodes, "stopped"):
@@ -260,37 +222,10 @@ class CallsFault:
         return not_back(away) if away else Proof(True, "all calls pass, and the servers run")
 
 
-async def _hold(context: FaultContext, node: str, hold_ms: int, *, pauses: bool) -> None:
-    if pauses:
-        context.take(PAUSED, (node,))
-        await context.cluster.processes.pause(node)
-    await asyncio.sleep(hold_ms / 1000)
-    if pauses:
-        await let_go(context, PAUSED, context.cluster.processes.resume, node)
-
-
 def _aimed_links(context: FaultContext) -> list[Link]:
     """The callers and callees: ``@worker`` names callers, and ``@api/db`` both."""
     callers, callees, *_ = *context.aim, context.cluster.nodes, context.cluster.nodes
     return [link for link in product(callers, callees) if link[0] != link[1]]
-
-
-def _quoted(point: str) -> str:
-    name, _, committed = point.rpartition(": ")[2].partition(", after ")
-    return f"the `{name}` of `{committed}`" if committed else f"`{name}`"
-
-
-def _values(context: FaultContext, catch: Catch) -> Iterator[str]:
-    """The clients' values in a caller's latest data, as text or as 32-bit numbers."""
-    calls = [operation.call for operation in context.seen.operations[-RECENT_CALLS:]]
-    calls += [invoked.call for invoked in context.seen.open.values()]
-    values = {value for call in calls for value in telling_values(call)}
-    for data in map(bytes.fromhex, catch.recent):
-        words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1"))}
-        for at in range(len(data) - 3):
-            words.add(str(int.from_bytes(data[at : at + 4], "big")))
-            words.add(str(int.from_bytes(data[at : at + 4], "little")))
-        yield from sorted(words & values)
 
 
 class Calls(Family):
@@ -312,6 +247,12 @@ class Calls(Family):
 
     def unfit(self, target: Target, *, simulated: bool) -> str | None:  # noqa: ARG002
         return "simulated nodes have no TCP connections" if simulated else None
+
+    def _windows(self, rng: Random, load_ns: int, intensity: str) -> tuple[Window, ...]:
+        """The faults fill the load, because there are many points."""
+        super()._windows(rng, load_ns, intensity)  # It refuses a load that is too short.
+        starts = range(SECOND, max(load_ns - 2 * GAP_NS, SECOND + 1), FAULT_NS + GAP_NS)
+        return tuple(Window(at, min(FAULT_NS, max(SECOND, load_ns - GAP_NS - at))) for at in starts)
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         return {"how": draft.variant, "seed": draft.rng.getrandbits(30)}

@@ -133,7 +133,7 @@ class Family(NemesisTraits):
             raise UsageError(
                 f"{named} needs at least {least} nodes, not {len(nodes)}. Choose another --nemesis."
             )
-        times = windows(rng, duration_ns, intensity)
+        times = self._windows(rng, duration_ns, intensity)
         turns = self.turns(rng, len(times), len(nodes), variant)
         steps = []
         for number, (window, turn) in enumerate(zip(times, turns, strict=True), start=1):
@@ -143,6 +143,10 @@ class Family(NemesisTraits):
             name = f"{self.letter or self.name}{number}"
             steps.append(FaultStep(name, window.at_ns, draft.duration_ns, fault))
         return tuple(steps)
+
+    def _windows(self, rng: random.Random, load_ns: int, intensity: str) -> tuple[Window, ...]:
+        """When the faults are in force."""
+        return windows(rng, load_ns, intensity)
 
     def turns(
         self, rng: random.Random, count: int, nodes: int, asked: str | None

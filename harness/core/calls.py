@@ -21,21 +21,21 @@ class Trap:
     """Catches one call on one of the links, and holds it until the trap is removed.
 
     Attributes:
-        points: for each point, whether to catch the answer instead of the request.
+        calls: for each call, whether to catch the answer instead of the request.
         resets: whether the receiver now gets a reset in the place of what was caught.
     """
 
     links: Sequence[Link]
-    points: Mapping[str, bool]
+    calls: Mapping[str, bool]
     resets: bool = False
 
 
 class Seen(NamedTuple):
-    """Equal calls. ``previous`` is the point of the caller's last answer before them."""
+    """Equal calls. ``previous`` is the call that clearly led to them, if any."""
 
     caller: str
     callee: str
-    point: str
+    call: str
     previous: str
     only_reads: bool
     times: int
@@ -51,7 +51,7 @@ class Catch(NamedTuple):
     """
 
     node: str
-    point: str
+    call: str
     is_answer: bool
     lock_ms: int
     recent: Sequence[str]
@@ -84,7 +84,7 @@ class TrapsCalls(Protocol):
     ) -> tuple[list[Seen], dict[str, Catch]]:
         """Replaces all traps. Returns the calls since the last time, and each trap's catch.
 
-        ``services`` has the name of each node's service, for the names of points.
+        ``services`` has the name of each node's service, for the names of calls.
         """
 
 

@@ -1,7 +1,7 @@
 """Follows the calls between nodes, and catches those at which a fault aims.
 
-A *point* is a kind of call, such as ``api → db: COMMIT, after INSERT orders``. A *trap* catches the
-first request or answer at one of its points. It then holds all data in this direction of the
+A call has a name such as ``api → db: COMMIT, after INSERT orders``. A *trap* catches the
+first request or answer at one of its calls. It then holds all data in this direction of the
 connection, because TCP would send a single segment again.
 """
 
@@ -23,8 +23,10 @@ POSITIONS = 8
 """Calls in an unknown protocol count up to this number, and then from 1 again."""
 IDLE_NS = 50_000_000
 """They also count from 1 after such a pause, and after a call to another service."""
+NEXT_NS = 10_000_000
+"""A request continues a call if it follows its answer so soon, with no other call between them."""
 MOST_NAMES = 24
-"""Further calls with one verb share a point, because their names probably contain values."""
+"""Further calls with one verb share a name, because their names probably contain values."""
 MOST_CONNECTIONS = 10_000
 KEPT_BYTES = 600
 LOCKED_NS = 1_000_000_000
@@ -41,7 +43,7 @@ Send = Callable[[bytes], None]
 
 @dataclass
 class _Connection:
-    """``point`` is that of the call that waits for its answer.
+    """``call`` is the one that waits for its answer.
 
     ``pushed`` counts the server's segments since the last request, ``unanswered`` the opposite.
     """
@@ -51,7 +53,7 @@ class _Connection:
     recent: deque[bytes] = field(default_factory=lambda: deque(maxlen=8))
     numbers: dict[End, int] = field(default_factory=dict)
     held: dict[End, list[tuple[Packet, Send]]] = field(default_factory=dict)
-    point: str = ""
+    call: str = ""
     name: str = ""
     position: int = 0
     called_ns: int = 0
@@ -64,7 +66,8 @@ class _Caller:
     """What a node has done last, on any connection."""
 
     recent: deque[bytes] = field(default_factory=lambda: deque(maxlen=40))
-    answered: str = ""
+    call: str = ""
+    answered_ns: int = 0
     callee: str = ""
     lock_ms: int = 0
     locked_ns: int = 0
@@ -139,19 +142,20 @@ class Calls:
             recent.appendleft(data[:KEPT_BYTES])
         if is_answer:
             connection.reader.answered(data)
-            point, connection.point = connection.point, ""
-            caller.answered = point or caller.answered
+            call, connection.call = connection.call, ""
+            if call:
+                caller.answered_ns = now_ns if call == caller.call else 0
         else:
-            point = self._called(connection, node, callee, data, now_ns)
+            call = self._called(connection, node, callee, data, now_ns)
         for name, trap in self._traps.items():
             # The messages of a stream have no answers.
-            is_due = point in trap["points"] and (is_stream or trap["points"][point] == is_answer)
+            is_due = call in trap["calls"] and (is_stream or trap["calls"][call] == is_answer)
             is_aimed = is_due and [node, callee] in trap["links"]
             if is_aimed and name not in self._caught and not connection.held:
                 connection.held[sender] = []
                 catch = {
                     "node": node,
-                    "point": point,
+                    "call": call,
                     "is_answer": is_answer,
                     "lock_ms": caller.lock_ms if now_ns - caller.locked_ns < LOCKED_NS else 0,
                     "recent": [part.hex() for part in (*connection.recent, *caller.recent)],
@@ -161,7 +165,7 @@ class Calls:
     def _called(
         self, connection: _Connection, node: str, callee: str, data: bytes, now_ns: int
     ) -> str:
-        """Counts the call that a segment begins, and returns its point. Empty if there is none."""
+        """Counts the call that a segment begins, and returns its name. Empty if there is none."""
         caller, service = self._callers[node], self._services.get(callee, "")
         requests = None if connection.pushed else connection.reader.requests(data)
         if requests:
@@ -178,12 +182,13 @@ class Calls:
         link = f"{self._services[node]} → {service}: " if service else ""
         name = self._name(link, requests)
         commits = name in ("COMMIT", "EXEC") and connection.name
-        point = link + (f"{name}, after {connection.name}" if commits else name)
+        call = link + (f"{name}, after {connection.name}" if commits else name)
         only_reads = all(request.only_reads for request in requests)
-        self._seen[node, callee, point, caller.answered, only_reads] += 1
-        connection.point, connection.name, connection.called_ns = point, name, now_ns
-        caller.callee = service
-        return point
+        previous = caller.call if now_ns - caller.answered_ns < NEXT_NS else ""
+        self._seen[node, callee, call, previous, only_reads] += 1
+        connection.call, connection.name, connection.called_ns = call, name, now_ns
+        caller.callee, caller.call, caller.answered_ns = service, call, 0
+        return call
 
     def _name(self, link: str, requests: list[Request]) -> str:
         names = dict.fromkeys(f"{request.verb} {request.subject}".strip() for request in requests)

@@ -39,8 +39,8 @@ class Wire:
         self.calls, self.verdicts, self.sent, self.now_ns = Calls(), [], Counter(), 0
         self.obey()
 
-    def obey(self, points=None, resets=False, link=("api1", "db")):
-        traps = {"t": {"links": [[*link]], "points": points, "resets": resets}} if points else {}
+    def obey(self, calls=None, resets=False, link=("api1", "db")):
+        traps = {"t": {"links": [[*link]], "calls": calls, "resets": resets}} if calls else {}
         return self.calls.obey(SERVICES, traps)
 
     def send(self, data, back=False, again=False):
@@ -105,12 +105,12 @@ def test_positions_begin_again_after_a_pause():
 
 
 def test_a_request_and_its_copy_wait_until_the_trap_is_removed():
-    wire, points = Wire(), {"api → db: DEL a": False}
-    wire.obey(points)
+    wire, calls = Wire(), {"api → db: DEL a": False}
+    wire.obey(calls)
     assert not wire.send(redis("SET lock me NX PX 7000"))
     assert wire.send(redis("DEL a"))
     assert wire.send(redis("DEL a"), again=True)
-    assert wire.obey(points)["caught"]["t"]["lock_ms"] == 7000
+    assert wire.obey(calls)["caught"]["t"]["lock_ms"] == 7000
     assert not wire.verdicts
     wire.obey()
     assert wire.verdicts == [verdict(wire.packet, True)] * 2
@@ -118,11 +118,11 @@ def test_a_request_and_its_copy_wait_until_the_trap_is_removed():
 
 
 def test_an_answer_becomes_a_reset():
-    wire, points = Wire(), {"api → db: DEL a": True}
-    wire.obey(points)
+    wire, calls = Wire(), {"api → db: DEL a": True}
+    wire.obey(calls)
     assert not wire.send(redis("DEL a"))
     assert wire.send(b":1\r\n", back=True)
-    wire.obey(points, resets=True)
+    wire.obey(calls, resets=True)
     wire.obey()
     assert wire.verdicts == [verdict(wire.packet, True, as_reset(wire.packet))]
 

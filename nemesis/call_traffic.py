@@ -1,0 +1,133 @@
+"""What a fault sees of the calls between nodes, and how it catches them."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import asynccontextmanager
+from itertools import count
+
+from harness.core.calls import Catch, Trap, TrapsCalls, telling_values
+from harness.core.cluster import Link
+from harness.core.observations import Observations
+from harness.core.protocols import FaultContext
+from harness.core.services import service_names
+from harness.nemesis.faults import required, until
+
+POLL_S = 0.04
+RECENT_CALLS = 3000
+MOST_VALUES = 12
+
+
+class Traffic:
+    """The calls on some links. ``only_reads`` has those of each service."""
+
+    def __init__(self, context: FaultContext, links: list[Link]) -> None:
+        self._network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
+        self._known, self._links, self._numbers = context.seen.points, links, count()
+        self._services, self._asking = service_names(context.services), asyncio.Lock()
+        self._traps: dict[str, Trap] = {}
+        self._caught: dict[str, Catch] = {}
+        self._made, self._pairs = Counter[str](), Counter[tuple[str, str]]()
+        self.only_reads = defaultdict[str, dict[str, bool]](dict)
+
+    def service(self, node: str) -> str:
+        return self._services.get(node, "")
+
+    async def update(self) -> None:
+        """Sends the traps to the network, and learns of the latest calls."""
+        async with self._asking:
+            latest, self._caught = await self._network.trap(self._services, self._traps)
+        for seen in latest:
+            self._made[seen.caller] += seen.times
+            self._pairs[seen.previous, seen.call] += seen.times if seen.previous else 0
+            if (seen.caller, seen.callee) in self._links:
+                self._known.add({seen.call: seen.times})
+                self.only_reads[self.service(seen.caller)][seen.call] = seen.only_reads
+
+    async def wait(self, is_over: Callable[[], object], limit_s: float) -> None:
+        async def ask() -> object:
+            await self.update()
+            return is_over()
+
+        await until(ask, limit_s, POLL_S)
+
+    async def await_call(self, node: str, limit_s: float) -> None:
+        made = self._made[node]
+        await self.wait(lambda: self._made[node] > made, limit_s)
+
+    @asynccontextmanager
+    async def catching(
+        self,
+        nodes: list[str],
+        answers: Mapping[str, bool],
+        first: list[str],
+        limit_s: float,
+        more_s: float,
+    ) -> AsyncIterator[list[tuple[Catch, Trap]]]:
+        """Holds one of the ``first`` calls during the block, and others of the same node.
+
+        The oldest call is released last, so that it can overwrite the work of the others.
+        """
+        own: list[str] = []
+
+        def add(callers: list[str], calls: Iterable[str]) -> None:
+            own.append(str(next(self._numbers)))
+            links = [link for link in self._links if link[0] in callers]
+            self._traps[own[-1]] = Trap(links, {call: answers[call] for call in calls})
+
+        try:
+            add(nodes, first)
+            await self.wait(lambda: own[0] in self._caught, limit_s)
+            if catch := self._caught.get(own[0]):
+                for call in answers.keys() - {catch.call}:
+                    add([catch.node], [call])
+                await self.wait(lambda: self._caught.keys() >= {*own}, more_s)
+            caught = {name: catch for name, catch in self._caught.items() if name in own}
+            for name in {*own} - caught.keys():
+                del self._traps[name]
+            await self.update()
+            yield [(catch, self._traps[name]) for name, catch in caught.items()]
+            for name in reversed(caught):
+                await self.wait(lambda: False, POLL_S)
+                del self._traps[name]
+                await self.update()
+        finally:
+            for name in own:
+                self._traps.pop(name, None)
+
+    def place(self, call: str, *, is_answered: bool) -> str:
+        """Describes a moment by its call, and by the call that is usually on its other side."""
+        own = 0 if is_answered else 1
+        pairs = Counter({pair: times for pair, times in self._pairs.items() if pair[own] == call})
+        for (first, second), times in pairs.most_common(1):
+            if first != second and 2 * times > pairs.total() + 2:
+                return f"after {quoted(first)} and before {quoted(second)}"
+        return f"{'after' if is_answered else 'before'} {quoted(call)}"
+
+
+def quoted(call: str) -> str:
+    """A call in a sentence, without its services."""
+    name, _, committed = call.rpartition(": ")[2].partition(", after ")
+    return f"the `{name}` of `{committed}`" if committed else f"`{name}`"
+
+
+def recent_values(seen: Observations) -> set[str]:
+    """The keys and arguments of the clients' latest calls."""
+    calls = [operation.call for operation in seen.operations[-RECENT_CALLS:]]
+    calls += [invoked.call for invoked in seen.open.values()]
+    return {value for call in calls for value in telling_values(call)}
+
+
+def values_in(catch: Catch, values: set[str]) -> tuple[str, ...]:
+    """Which of the values are in a caller's latest data, as text or as 32-bit numbers."""
+    present: list[str] = []
+    for data in map(bytes.fromhex, catch.recent):
+        words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1"))}
+        for at in range(len(data) - 3):
+            words.add(str(int.from_bytes(data[at : at + 4], "big")))
+            words.add(str(int.from_bytes(data[at : at + 4], "little")))
+        present += sorted(words & values)
+    return tuple(dict.fromkeys(present))[:MOST_VALUES]
