@@ -11,6 +11,7 @@ from harness.core.events import (
     Checked,
     FaultChanged,
     JudgedSoFar,
+    LoadBegan,
     NodesSampled,
     OperationEnded,
     PhaseBegan,
@@ -56,7 +57,7 @@ class Progress:
                 self.counts[operation.outcome] += 1
                 if operation.outcome is Outcome.OK:
                     self._latencies.append((operation.end or at_ns) - operation.start)
-            case RunStarted(plan):
+            case RunStarted(plan) | LoadBegan(plan=Plan() as plan):
                 self.plan = plan
             case PhaseBegan(at_ns, phase):
                 self.at_ns, self.phase = at_ns, phase

@@ -56,13 +56,14 @@ class LoadBegan:
 
     ``origin_ns`` is this moment on CLOCK_MONOTONIC. All calls, faults and samples come later.
     ``model`` and ``checkers`` name the model and the checks for the history. ``settings`` is
-    what the clients ask of the system.
+    what the clients ask of the system. ``plan`` is the new plan, if the set-up has changed it.
     """
 
     origin_ns: int
     model: str | None = None
     checkers: tuple[str, ...] = ()
     settings: Settings | None = None
+    plan: Plan | None = None
 
 
 @record

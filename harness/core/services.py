@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from ipaddress import ip_address
+from typing import Protocol, runtime_checkable
 
-if TYPE_CHECKING:
-    from harness.core.cluster import Cluster
+from harness.core.cluster import Cluster, SeesConnections
+from harness.core.errors import HarnessError
 
 MOST_NODES = 32
 """The most nodes of all ``[services.NAME]`` together."""
@@ -22,6 +24,7 @@ class Service:
         trusted: whether its disks are left untested.
         is_default: whether a named fault without an aim hits its nodes.
         after: the services for which the harness waits before it starts this one.
+        may_end: whether it may be a job that ends when its work is done.
     """
 
     name: str
@@ -30,6 +33,22 @@ class Service:
     trusted: bool = False
     is_default: bool = True
     after: tuple[str, ...] = ()
+    may_end: bool = False
+
+
+@runtime_checkable
+class HasServices(Protocol):
+    """A target whose nodes may belong to services."""
+
+    node_services: tuple[Service, ...]
+
+    async def find_entry(
+        self, cluster: Cluster, limit_s: float, asked: Callable[[str], Collection[int]]
+    ) -> str:
+        """Marks the services that answer the client. Returns their names, if they were unknown.
+
+        ``asked`` has the ports of a node for whose address the client has asked.
+        """
 
 
 def service_names(services: Iterable[Service]) -> dict[str, str]:
@@ -56,3 +75,22 @@ def services_of(cluster: Cluster) -> tuple[Service, ...]:
 def called_nodes(cluster: Cluster) -> tuple[str, ...]:
     """The nodes that clients call, even if ``cluster`` is the view of another service."""
     return entry_nodes(services_of(cluster)) or cluster.nodes
+
+
+def possible_jobs(cluster: Cluster) -> list[str]:
+    """The nodes that may end when their work is done."""
+    return [service.nodes[0] for service in services_of(cluster) if service.may_end]
+
+
+async def open_ports(cluster: Cluster, node: str) -> set[int]:
+    """The TCP ports on which other nodes can reach a node. Empty if they are unknown."""
+    with suppress(HarnessError):
+        if isinstance(cluster.network, SeesConnections):
+            found = await cluster.network.listening(node)
+            return {port for host, port in found if not ip_address(host).is_loopback}
+    return set()
+
+
+def tested_disks(services: Iterable[Service]) -> tuple[str, ...]:
+    """The nodes of the services that are not trusted."""
+    return tuple(service_names(service for service in services if not service.trusted))

@@ -17,10 +17,12 @@ class StoredFormat:
         version: the version that this harness writes. Data without a version has version 1.
         converters: a function for each older version that needs one. It takes data of that version
             and returns data of the next version.
+        needs_version: whether data must have the version. If not, older harnesses can read it.
     """
 
     version: int = 1
     converters: Mapping[int, Callable[[Any], Any]] = field(default_factory=dict)
+    needs_version: Callable[[Any], bool] = lambda _: True
 
     def check(self, version: Any, where: str) -> None:
         """Raises an error if this harness cannot read data of this version.
@@ -71,7 +73,7 @@ def _add_coverage(db: Any) -> Any:
 
 
 STORED = {
-    "plan.json": StoredFormat(),
+    "plan.json": StoredFormat(2, needs_version=lambda plan: len(plan["spec"]["services"]) > 1),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

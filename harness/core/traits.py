@@ -16,6 +16,7 @@ from harness.core.cluster import Cluster, Place, ServerSpec
 from harness.core.findings import Finding
 from harness.core.operations import Call, Completion, Function, Operation
 from harness.core.protocols import Containers, Target
+from harness.core.services import Service
 from harness.core.settings import Settings
 
 
@@ -127,6 +128,9 @@ class TargetTraits(_Traits):
 class RuntimeTraits(_Traits):
     """The optional members of a runtime."""
 
+    find_services: Callable[[Containers, tuple[str, ...], bool], tuple[Service, ...]] | None = None
+    """Groups the wanted containers, or all. Unless the flag is set, one cluster gives no group."""
+
     def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:  # noqa: ARG002
         """Why disk faults are not possible in the user's containers. None if they are.
 
@@ -143,6 +147,9 @@ class ClusterTraits(_Traits):
 
     watches: Callable[[], Iterable[Coroutine[Any, Any, None]]] | None = None
     """Gives coroutines that never return. One raises EnvironmentFailure when control is lost."""
+
+    def end_set_up(self) -> None:
+        """Is called when the services are ready. From then on, the nodes stay the same."""
 
     def wall_offset_ns(self, node: str) -> int:  # noqa: ARG002
         """How far the wall clock of the node's machine is ahead of the harness's now."""

@@ -52,7 +52,7 @@ from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.launch import launch_all
+from harness.engine.launch import launch_all, leave_out_jobs
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
 from harness.engine.process_watch import ProcessWatch, timing_logs
@@ -140,6 +140,10 @@ class PreparedRun:
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         """A client with which process ``process`` calls ``node``."""
         return self.target.client(cluster, node, process)
+
+    def as_started(self) -> PreparedRun:
+        """This run, planned again if the start of its services has shown more about them."""
+        return self
 
     def rehearsal(self, cluster: Cluster) -> SingleClient | None:  # noqa: ARG002
         """What tries the user's own rules before and after the load, if there are any."""
@@ -246,6 +250,8 @@ async def conduct(
         await start(
             cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled
         )
+        run = run.as_started()
+        changed, plan = None if run.plan is plan else run.plan, run.plan
         if isinstance(target, ChecksClient):
             await target.check_client(cluster)
         alone = run.rehearsal(cluster)
@@ -256,7 +262,7 @@ async def conduct(
             plan = run.plan
         await held.enter_async_context(run.connected(cluster))
         injector = Injector(cluster, target, run.nemeses, journal, style.paced, visits=run.visits)
-        journal.begin_load(run.workload.model, run.checkers, settings)
+        journal.begin_load(run.workload.model, run.checkers, settings, changed)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, injector), name="sampler")]
@@ -430,6 +436,7 @@ async def start(
         watch = group.create_task(_fail_if_server_exits(cluster))
         await await_ready(cluster, target, limit_s, note)
         watch.cancel()
+    await leave_out_jobs(cluster, target, limit_s, note)
     if disks := tracker_of(cluster):
         await disks.end_set_up(settled=settled)
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):

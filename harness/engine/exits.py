@@ -17,7 +17,7 @@ from harness.core.effects import Effect
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER
-from harness.core.services import service_names
+from harness.core.services import possible_jobs, service_names
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
@@ -105,6 +105,8 @@ class Exits:
         is_bug = bool(signal) and not is_deliberate(signal, lines)
         crashed = crash is not None or is_bug
         kind = EXPECTED if faults else self._kind(node, said, crashed=crashed, restarted=restarted)
+        if kind == CRASH and exit_code == 0 and node in possible_jobs(self.injector.cluster):
+            kind = UNEXPLAINED
         found = Exit(node, journal.now(), kind, message, around, signal, faults if is_bug else ())
         if not (faults or is_bug) and (follows := self._disturbed_by(node)):
             kind, found = EXPECTED, replace(found, kind=EXPECTED, follows=follows)

@@ -31,6 +31,7 @@ from harness.core.operations import (
     Outcome,
     operation,
 )
+from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
 from harness.core.settings import Settings
 
@@ -59,10 +60,11 @@ class Journal:
         model: str | None = None,
         checkers: tuple[str, ...] = (),
         settings: Settings | None = None,
+        plan: Plan | None = None,
     ) -> None:
         """Records that the load starts. Times count from this moment."""
         self.origin_ns = self._clock.monotonic_ns()
-        self.publish(LoadBegan(self.origin_ns, model, checkers, settings))
+        self.publish(LoadBegan(self.origin_ns, model, checkers, settings, plan))
 
     def now(self) -> int:
         """The current time, in nanoseconds since the start of the load.

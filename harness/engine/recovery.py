@@ -12,6 +12,7 @@ from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
 from harness.core.faults import Effect, FaultRecord
 from harness.core.reference_counts import MAY_EXIT_LATER
+from harness.core.services import possible_jobs
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
@@ -59,6 +60,7 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
         excuse = f"{' '.join(active)} could not be undone" if active else None
         if supervised and not excuse:
             excuse = await supervised.disturbance()
+        excuse = excuse or await _late_job(cluster)
         if not limit_s and not excuse:
             excuse = "--recovery-timeout 0 left no time for an answer"
         if excuse:
@@ -71,6 +73,13 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
         reason=f"the cluster was ready {waited_ms} ms after the load ended",
         figures={"recovery_ms": waited_ms},
     )
+
+
+async def _late_job(cluster: Cluster) -> str | None:
+    for node in possible_jobs(cluster):
+        if (await cluster.processes.state(node)).exit_code == 0:
+            return f"{node} may be a job (raise --ready-timeout to wait for its end)"
+    return None
 
 
 async def _await_revival(injector: Injector, limit_s: float) -> None:
@@ -202,7 +211,7 @@ async def _exits_again(cluster: Cluster, node: str) -> bool:
 async def check_alive(cluster: Cluster, problem: str) -> None:
     """Raises NodeFailure if a server has exited. The message contains the end of its log."""
     for node in cluster.nodes:
-        if (await cluster.processes.state(node)).state == "gone":
+        if (await cluster.processes.state(node)).state == "gone" and node in cluster.nodes:
             raise NodeFailure(f"{node} {problem}: {_last_words(cluster, node)}")
 
 

@@ -12,7 +12,7 @@ from harness.analysis.crash_log import fatal_line, lines_since, quoted
 from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import Target
-from harness.core.services import called_nodes
+from harness.core.services import HasServices, called_nodes
 from harness.engine.views import view_of
 
 NOTE_S = 5.0
@@ -33,6 +33,11 @@ async def await_ready(
         await target.await_ready(cluster, limit_s)
         return
     ports = _Ports(cluster, network)
+    view = view_of(cluster, address=ports.address, dial=ports.dial)
+    if isinstance(target, HasServices):
+        if entry := await target.find_entry(view, limit_s, ports.called.__getitem__):
+            note(f"clients call {entry}, which answered them (choose others with --entry)")
+        ports.called.clear()
 
     async def hint() -> None:
         words = ""
@@ -43,7 +48,7 @@ async def await_ready(
 
     hinting = asyncio.create_task(hint())
     try:
-        await target.await_ready(view_of(cluster, address=ports.address, dial=ports.dial), limit_s)
+        await target.await_ready(view, limit_s)
     except NodeFailure as failure:
         if words := await ports.mismatch():
             raise NodeFailure(f"{words} So {failure}") from None

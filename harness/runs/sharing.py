@@ -42,7 +42,7 @@ def _in_compose_file(spec: RunSpec) -> Iterator[str]:
     """Each run has copies of volumes and folders, and its nodes publish no fixed ports."""
     from harness.runtime.docker import bind_mounts, compose
 
-    file = compose.read(spec.compose)
+    file = compose.read(spec.compose, spec.names)
     nodes = compose.nodes(file, spec.names)
     for name, network in (file.get("networks") or {}).items():
         if network and (network.get("external") or network.get("driver", "bridge") != "bridge"):

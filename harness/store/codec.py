@@ -51,8 +51,8 @@ def to_json(thing: object, *, format: str = "", indent: bool = False) -> bytes:
     version is stored, unless it is 1.
     """
     data = encode(thing)
-    if format and isinstance(data, dict) and (version := STORED[format].version) > 1:
-        data["version"] = version
+    if format and isinstance(data, dict) and (stored := STORED[format]).version > 1:
+        data |= {"version": stored.version} if stored.needs_version(data) else {}
     raw = msgspec.json.encode(data)
     return (msgspec.json.format(raw, indent=2) if indent else raw) + b"\n"
 

@@ -7,6 +7,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 
@@ -80,6 +81,13 @@ def roles_from_samples(
         for status in statuses:
             if status.node in changes:
                 changes[status.node].append(_Change(at_ns, status.role, status.term))
+    # Each shard has a leader from the start. It is unknown which of them an operation has used.
+    terms = (change.term for sampled in changes.values() for change in sampled)
+    first_ns = min((fault.began_ns or end_ns for fault in faults), default=end_ns)
+    calm = leaders[: bisect_left(times, first_ns)]
+    if 2 * sum(len(named) > 1 for named in calm) > len(calm) and not any(terms):
+        for change in chain(*changes.values()):
+            change.role = "shard leader" if change.role == LEADER else change.role
     spans: list[RoleSpan] = []
     for node, sampled in changes.items():
         killed = kills(node, faults)

@@ -104,6 +104,8 @@ class RunFolder:
         Also converts the times of the earlier phases, because meta.json stores them relative to the
         start of the load.
         """
+        if load.plan:
+            self.save_plan(load.plan, self.meta.functions)
         origin_ns, model = load.origin_ns, load.model
         before = tuple(
             Phase(it.name, it.at_ns + self._created_ns - origin_ns) for it in self.meta.phases

@@ -109,6 +109,8 @@ def _check_services(spec: RunSpec, given: set[str]) -> None:
     if spec.services and spec.server:
         for name in sorted(given & {"nodes", "upgrade", "rejoin", *DETAILS}):
             raise Conflict(f"{FLAGS[name]} does not work with [services.NAME]. Remove it.", name)
+        if spec.runtime == VM and len(spec.services) > 1 and not spec.entry:
+            raise UsageError("--runtime vm must know the services that clients call. Pass --entry.")
         if not (spec.client or spec.sql):
             raise UsageError("The services have no client. Pass --client FILE.py or --sql URL.")
 

@@ -33,6 +33,7 @@ from harness.runs.plan.process_count import process_count
 from harness.runs.plan.rehearsal import Rehearsal
 from harness.runs.plan.requirements import program_versions
 from harness.runs.plan.schedule import make_nemeses, make_schedule
+from harness.runs.plan.services import as_found
 from harness.runs.plan.system import System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
@@ -50,6 +51,14 @@ class SystemRun(PreparedRun):
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         return self._clients(cluster, node, process)
+
+    def as_started(self) -> SystemRun:
+        old, target = self.plan, cast(CustomTarget, self.target)
+        if not old.spec.services or (spec := as_found(old.spec, target.node_services)) == old.spec:
+            return self
+        target.node_services = spec.services
+        new = prepare_on(self.system, spec)
+        return replace(self, plan=new.plan, workload=new.workload, nemeses=new.nemeses)
 
     def rehearsal(self, cluster: Cluster) -> Rehearsal | None:
         if self.system.application is None or self.rehearsed:

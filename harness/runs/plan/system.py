@@ -42,6 +42,7 @@ from harness.core.protocols import (
     capability_of,
 )
 from harness.core.remote import OnOtherMachines
+from harness.core.services import Service, tested_disks
 from harness.core.simulation import OwnsEventLoop
 from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
@@ -53,6 +54,7 @@ from harness.runs.plan.conflicts import Conflict
 from harness.runs.plan.hosting import Hosting, Servers
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.requirements import Picked, as_asked, check_programs, pick_runtime
+from harness.runs.plan.services import service_notes, with_services
 from harness.runs.plan.system_name import system_name
 from harness.runs.plan.transaction_options import check_isolation, isolation_notes, levels
 from harness.runs.plan.workload import make_workload
@@ -188,6 +190,7 @@ class System(Hosting):
             outlives_run=self.servers.outlive_run,
             application=self.application,
             client_processes=min(spec.client_processes, spec.concurrency),
+            entry=spec.entry,
             restores_disks=self._restores_disks,
         )
         if spec.is_embedded:
@@ -265,8 +268,12 @@ class System(Hosting):
             UsageError, EnvironmentFailure: the nodes cannot be found, or differ from ``--nodes``.
         """
         spec = self.spec
-        if not self.finds_nodes:
+        if not self.finds_nodes or spec.services:
             return spec
+        if services := self._compose_services():
+            self.spec = with_services(spec, services)
+            cast(CustomTarget, self.target).node_services = self.spec.services
+            return self.spec
         if isinstance(runtime := self.runtime, OnOtherMachines):
             names = runtime.node_names()
         elif isinstance(runtime, AcceptsExternalContainers):
@@ -282,6 +289,18 @@ class System(Hosting):
             )
         return replace(spec, nodes=len(names), names=names)
 
+    def _compose_services(self) -> tuple[Service, ...]:
+        """Empty if the nodes are one group. The clients of built-in targets know only that."""
+        spec, find = self.spec, RuntimeTraits.of(self.runtime).find_services
+        is_asked = bool(spec.entry or spec.trusted)
+        if not (spec.compose and find and (self.caller or self.urls)):
+            if is_asked:
+                raise UsageError("--compose has services only with --runtime docker.")
+            return ()
+        if "nodes" in spec.given and not (spec.names or is_asked):
+            return ()
+        return find(cast(ExternalContainers, self.target).containers, spec.names, is_asked)
+
     def notes(self, nodes: Sequence[str]) -> Iterator[str]:
         """What was chosen automatically, and why."""
         spec, runtime = self.spec, self.runtime
@@ -295,6 +314,8 @@ class System(Hosting):
             yield f"servers do not inherit your environment variables here (pass them with {how})"
         if isinstance(runtime, OnOtherMachines):
             yield from runtime.affected()
+        elif spec.services:
+            yield from service_notes(spec, nodes)
         elif self.finds_nodes:
             why = runtime.why_nodes if isinstance(runtime, ExplainsNodes) else ""
             yield f"nodes {' '.join(nodes)}{why and ': '}{why} (choose others with --nodes)"
@@ -369,7 +390,8 @@ class System(Hosting):
             capability = PROCESS_CLOCKS
         if capability in NEEDS_DISKS and isinstance(self.target, ExternalContainers):
             runtime = RuntimeTraits.of(self.runtime)
-            if reason := runtime.lacks_data(self.target.containers, self.spec.names):
+            nodes = tested_disks(self.spec.services) or self.spec.names
+            if reason := runtime.lacks_data(self.target.containers, nodes):
                 return reason
         needed = (capability, *NemesisTraits.of(nemesis).also_needs)
         return next(filter(None, map(self.runtime.lacks, needed)), None)

@@ -31,7 +31,8 @@ from harness.core.cluster import ServerSpec
 from harness.core.depth import TOO_DEEP, not_too_deep
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.runtime.docker import subnets
-from harness.runtime.docker.compose_nodes import choose, is_active
+from harness.runtime.docker.compose_nodes import choose, is_active, replicas
+from harness.runtime.docker.compose_services import with_replicas
 from harness.runtime.programs import run
 
 File: TypeAlias = dict[str, Any]
@@ -62,8 +63,10 @@ def command() -> tuple[str, ...]:
     )
 
 
-def read(path: str) -> File:
+def read(path: str, nodes: Collection[str] = ()) -> File:
     """Reads a Compose file. Compose resolves its variables and references to other files.
+
+    Each replica among ``nodes`` becomes a service.
 
     Raises:
         UsageError: there is no such file, or it is not a Compose file.
@@ -84,7 +87,8 @@ def read(path: str) -> File:
         raise UsageError(f"{path}: {TOO_DEEP}") from None
     _drop_inactive_dependencies(resolved.get("services") or {})
     folder = re.sub(r"[^a-z0-9_-]", "", Path(path).resolve().parent.name.lower())
-    return {"name": folder.lstrip("-_") or "harness"} | resolved
+    file = {"name": folder.lstrip("-_") or "harness"} | resolved
+    return with_replicas(file, nodes) if nodes else file
 
 
 def _drop_inactive_dependencies(services: File) -> None:
@@ -114,7 +118,7 @@ def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
                 f"service {name} has no network of its own (network_mode: {mode}): choose other "
                 "nodes with --nodes"
             )
-        if _replicas(services[name]) != 1:
+        if replicas(services[name]) != 1:
             raise UsageError(
                 f"service {name} has several containers: make each one a service, or choose other "
                 "nodes with --nodes"
@@ -253,10 +257,6 @@ def _last_lines(output: str) -> str:
     return last_lines(output, 2) or "it printed no error"
 
 
-def _replicas(service: Mapping[str, Any]) -> int:
-    return int((service.get("deploy") or {}).get("replicas", service.get("scale", 1)))
-
-
 def _container_port(port: Any) -> int:
     """Reads the container's port from an entry of ``ports``.
 
@@ -335,7 +335,7 @@ def _network(
                 settings["aliases"] = [*settings.get("aliases", ()), service["container_name"]]
             service["networks"] = joined
             members.append((service, settings))
-    if not _is_bridge(changed) or any(_replicas(service) != 1 for service, _ in members):
+    if not _is_bridge(changed) or any(replicas(service) != 1 for service, _ in members):
         return changed
     ipam = changed["ipam"] = dict(changed.get("ipam") or {})
     pools = ipam["config"] = list(ipam.get("config") or ())

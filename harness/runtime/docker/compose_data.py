@@ -107,6 +107,8 @@ class DataProcesses(ExternalProcesses):
         async with self.locks[node]:
             if (await self.inspect(node)).pid:
                 raise EnvironmentFailure(f"{node} cannot be wiped while its server runs")
+            if node not in self.folders:
+                raise EnvironmentFailure(f"{node} cannot be wiped, because it is trusted")
             removed = await reset(self.agent, node, self.folders[node])
             self.containers[node] = await self.renew(node)
         return removed

@@ -25,7 +25,7 @@ _TASKS = {
 }
 """A reason → the words that show it in the name of a service, or in a subcommand."""
 _CLIENT_PROGRAM = re.compile(r".*[-_](cli|benchmark)|mongosh?|mongo|psql|pgbench|etcdctl|cqlsh")
-_LEADER_NAMES = frozenset({"primary", "master", "leader", "seed"})
+LEADER_NAMES = frozenset({"primary", "master", "leader", "seed"})
 _WRAPPER = re.compile(r"(ba|da|a)?sh|env|exec|tini|python[\d.]*|node|java|ruby|.*entrypoint.*")
 """Programs that only start the program which the next word names."""
 
@@ -43,7 +43,7 @@ def choose(services: Services) -> Choice:
     groups = defaultdict(list)
     for name, service in services.items():
         groups[json.dumps(service.get("image") or service.get("build"))].append(name)
-    reasons = {name: _task(name, services) for name in services}
+    reasons = {name: other_task(name, services) for name in services}
     if all(reasons.values()):
         reasons = dict.fromkeys(services, "")
     for names in groups.values():
@@ -61,7 +61,12 @@ def choose(services: Services) -> Choice:
 
 def sentinels(services: Services) -> list[str]:
     """The services that are Redis Sentinels."""
-    return [name for name in services if _task(name, services) == _SENTINEL]
+    return [name for name in services if other_task(name, services) == _SENTINEL]
+
+
+def replicas(service: Mapping[str, Any]) -> int:
+    """The number of a service's containers."""
+    return int((service.get("deploy") or {}).get("replicas", service.get("scale", 1)))
 
 
 def is_active(service: Mapping[str, Any]) -> bool:
@@ -70,7 +75,7 @@ def is_active(service: Mapping[str, Any]) -> bool:
     return not service.get("profiles") or not active.isdisjoint(["*", *service["profiles"]])
 
 
-def _task(name: str, services: Services) -> str:
+def other_task(name: str, services: Services) -> str:
     """Why a service is no server of the cluster, judging by its own settings. May be empty."""
     service = services[name]
     if not is_active(service):
@@ -80,8 +85,8 @@ def _task(name: str, services: Services) -> str:
         condition = needed.get(name, {}).get("condition") if isinstance(needed, Mapping) else None
         if condition == "service_completed_successfully":
             return "another service waits for its end"
-    program, *subcommand = _program(service) or ("",)
-    words = {*_words_in(name), *subcommand}
+    program, *subcommand = program_of(service) or ("",)
+    words = {*words_in(name), *subcommand}
     # Without an entry point of the service, the first word may be a subcommand of the image's.
     words.update(() if service.get("entrypoint") else _last_command(service)[:1])
     if program.endswith("-sentinel") or "--sentinel" in _last_command(service):
@@ -90,7 +95,7 @@ def _task(name: str, services: Services) -> str:
     image = service.get("image")
     similar = [it for it in services if services[it].get("image") == image and it != name]
     if similar and "sentinel" not in words:
-        words -= set.intersection(*(_words_in(it) for it in similar))
+        words -= set.intersection(*(words_in(it) for it in similar))
     for reason, telling in _TASKS.items():
         if words & {*telling.split()}:
             return reason
@@ -103,7 +108,7 @@ def _other_programs(names: list[str], services: Services) -> dict[str, str]:
     The first node often has a command of its own. It is recognized by its name, or because the
     others depend on it.
     """
-    programs = {name: _program(services[name]) for name in names}
+    programs = {name: program_of(services[name]) for name in names}
     usual, count = (Counter(programs.values()).most_common(1) or [((), 0)])[0]
     most = [name for name in names if programs[name] == usual]
     if count < 2 or 2 * count <= len(names):
@@ -111,17 +116,17 @@ def _other_programs(names: list[str], services: Services) -> dict[str, str]:
     found = {}
     for name in names:
         service = services[name]
-        is_first = _LEADER_NAMES & _words_in(name) or any(
+        is_first = LEADER_NAMES & words_in(name) or any(
             name in (services[it].get("depends_on") or ()) for it in most
         )
-        similar = any(_words_in(name) == _words_in(it) for it in most)
+        similar = any(words_in(name) == words_in(it) for it in most)
         starts_usual = usual and {*usual} <= {*re.split(r"[\s/'\";&|]", _script(service))}
         if not (name in most or is_first or similar or starts_usual):
             found[name] = "it runs another program"
     return found
 
 
-def _words_in(name: str) -> set[str]:
+def words_in(name: str) -> set[str]:
     """The words of a name, without numbers and single letters."""
     return set(re.findall(r"[a-z]{2,}", name.lower()))
 
@@ -140,7 +145,7 @@ def _last_command(service: Mapping[str, Any]) -> list[str]:
     return found[-1] if found else []
 
 
-def _program(service: Mapping[str, Any]) -> tuple[str, ...]:
+def program_of(service: Mapping[str, Any]) -> tuple[str, ...]:
     """The program that a service runs, and its subcommand. Empty for the image's own program."""
     words = _last_command(service)
     if words and words[0].startswith("-"):

@@ -12,6 +12,7 @@ from harness.agent.machines import listening_ports
 from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
+from harness.core.services import service_names, tested_disks
 from harness.runtime import disks
 from harness.runtime.docker import (
     bind_mounts,
@@ -24,6 +25,7 @@ from harness.runtime.docker import (
 )
 from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
 from harness.runtime.docker.compose_nodes import is_active, sentinels
+from harness.runtime.docker.compose_services import join_networks
 from harness.runtime.docker.data_folders import Choice
 from harness.runtime.docker.engine import SERVICE, ContainerStatus, Engine
 from harness.runtime.docker.external import ExternalProvisioner, log_of
@@ -58,7 +60,9 @@ class ComposeProvisioner(ExternalProvisioner):
         """Starts the agent and the services. Returns service → container."""
         run_id = self.request.run_id
         self.say(f"{self.external.compose}: building its images and starting its services")
-        file = await self.calls(compose.read, self.external.compose)
+        file = await self.calls(compose.read, self.external.compose, self.request.nodes)
+        if self.groups and (network := join_networks(file["services"], self.request.nodes)):
+            self.say(f"the nodes share no network, so all of them join {network}")
         taken = [*await self.calls(self.engine.subnets), *subnets.host_routes()]
         moves = subnets.moves(run_id, compose.fixed_subnets(file), taken)
         if moves:
@@ -77,7 +81,10 @@ class ComposeProvisioner(ExternalProvisioner):
         used = listening_ports() if self.has_client_network else ()
         free = subnets.candidates(run_id, [*taken, *compose.fixed_subnets(file)])
         labels = self.labels("service")
-        self.file = compose.for_run(file, self.request.nodes, labels, free, self.publish, used)
+        unpublished = self.request.nodes
+        if self.groups and not (self.has_client_network or self.publish):
+            unpublished = (*service_names(one for one in self.groups if one.is_default),)
+        self.file = compose.for_run(file, unpublished, labels, free, self.publish, used)
         try:
             done = await self._provide_data(choice, copies, data) if choice else ()
             await self._up("-d", *(it for it in active if it not in done))
@@ -106,7 +113,8 @@ class ComposeProvisioner(ExternalProvisioner):
         request = self.request
         if not request.disks and "membership" not in (request.capabilities or ()):
             return None
-        choice = await self.calls(find_data, self.engine, file, self.external, request.nodes)
+        nodes = (request.disks and tested_disks(self.groups)) or request.nodes
+        choice = await self.calls(find_data, self.engine, file, self.external, nodes)
         if request.disks and (reason := choice.refusal()):
             raise EnvironmentFailure(f"Disk faults do not work here: {reason}.")
         self.say(choice.describe())
@@ -273,15 +281,16 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def save(self) -> None:
         """Saves the logs of all services, and lists the files on the disks."""
+        nodes = {*self.request.nodes} - (self.processes.ended_jobs if self.processes else set())
         if self.agent is not None and self.request.disks:
             await disks.save_listing(self.agent, self.request.folder, "/")
         for service, container in (await self._services()).items():
-            if self.processes is not None and service in self.request.nodes:
+            if self.processes is not None and service in nodes:
                 self.processes.containers[service] = container
                 await self.processes.save_log(service)
                 continue
             path = self.request.folder / service / "log.txt"
-            if service not in self.request.nodes:
+            if service not in nodes:
                 path = self.request.folder.parent / "services" / f"{service}.log"
                 path.parent.mkdir(exist_ok=True)
             path.write_bytes(await self.calls(log_of, self.engine, container))

@@ -23,6 +23,7 @@ from harness.core.cluster import NetworkControl, ProcessState, ResourceControl, 
 from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.node_logs import save_times
 from harness.core.protocols import Containers
+from harness.core.services import HasServices, Service
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import BaseCluster, Clocks, Resources, prepare_network
 from harness.runtime.docker import clients
@@ -109,6 +110,9 @@ class ExternalProcesses:
     logs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     """Node → the output of each container that it has had."""
     log_times: dict[str, dict[int, int]] = field(default_factory=dict)
+    setting_up: Sequence[Service] = ()
+    """The services, until they are ready. Meanwhile, jobs may end, and servers may be restarted."""
+    ended_jobs: set[str] = field(default_factory=set)
 
     async def launch(self, node: str, spec: ServerSpec) -> None:  # noqa: ARG002
         """Waits until the container is healthy, if it has a health check.
@@ -122,7 +126,7 @@ class ExternalProcesses:
         status = await self.inspect(node)
         loop = asyncio.get_running_loop()
         until = loop.time() + _HEALTHY_S
-        while status.health not in ("", "healthy"):
+        while status.health not in ("", "healthy") and node not in self.ended_jobs:
             if loop.time() > until:
                 raise NodeFailure(f"{node} is {status.health} after {_HEALTHY_S:.0f} s")
             await asyncio.sleep(_POLL_S)
@@ -133,7 +137,7 @@ class ExternalProcesses:
 
         If the container was restarted, this also registers it with the agent.
         """
-        status = await self.calls(self.engine.inspect, self.containers[node])
+        status = await self.status(node)
         addresses = [status.networks[name][0] for name in self.shared if name in status.networks]
         if addresses and status.pid not in (0, getattr(self.registered.get(node), "pid", 0)):
             try:
@@ -159,6 +163,17 @@ class ExternalProcesses:
             await self.save_log(node, timed=False)
         return status
 
+    async def status(self, node: str) -> ContainerStatus:
+        """The engine's status of a container. During the set-up, waits for its restart policy."""
+        status = await self.calls(self.engine.inspect, self.containers[node])
+        while self.setting_up and status.state == "restarting":
+            await asyncio.sleep(_POLL_S)
+            status = await self.calls(self.engine.inspect, self.containers[node])
+        may_end = any(one.may_end and node in one.nodes for one in self.setting_up)
+        if may_end and status.state == "exited" and not status.exit_code:
+            self.ended_jobs.add(node)
+        return status
+
     async def _has_ended(self, status: ContainerStatus) -> bool:
         """Whether a container's process has ended. The engine notices this a moment later."""
         for _ in range(_END_POLLS):
@@ -169,6 +184,8 @@ class ExternalProcesses:
 
     async def start(self, node: str) -> None:
         async with self.locks[node]:
+            if (await self.inspect(node)).state == "restarting":  # The engine may wait a minute.
+                await self.calls(self.engine.stop, self.containers[node], 1)
             if not (await self.inspect(node)).pid:
                 async with self.starting:
                     await self.agent.request("starting")
@@ -256,6 +273,14 @@ class ExternalCluster(BaseCluster):
     client_network: ClientNetwork | None = None
 
     @property
+    def nodes(self) -> tuple[str, ...]:
+        return tuple(node for node in self.request.nodes if node not in self.processes.ended_jobs)
+
+    def end_set_up(self) -> None:
+        """See :class:`~harness.core.traits.ClusterTraits`."""
+        self.processes.setting_up = ()
+
+    @property
     def addresses(self) -> Mapping[str, str]:
         """Node → its current address."""
         return {node: self._address(node) for node in self.nodes}
@@ -288,6 +313,12 @@ class ExternalProvisioner(Provisioner):
     make_cluster: type[ExternalCluster] = ExternalCluster
     """:meth:`start_containers` may replace these two by subclasses that allow more faults."""
 
+    @property
+    def groups(self) -> tuple[Service, ...]:
+        """The services to which the nodes belong, if any."""
+        target = self.request.target
+        return target.node_services if isinstance(target, HasServices) else ()
+
     async def build(self) -> ExternalCluster:
         """Provides the cluster. If this fails, the caller still has to call :meth:`end`.
 
@@ -302,12 +333,12 @@ class ExternalProvisioner(Provisioner):
         self.processes = processes = self.make_processes(
             engine, self.agent, containers, request.folder, (), self.recreate, self.calls
         )
-        inspections = (self.calls(engine.inspect, containers[node]) for node in request.nodes)
-        statuses = await together(*inspections)
-        shared = processes.shared = _shared_networks(statuses, request.nodes)
+        processes.setting_up = self.groups
+        statuses = await together(*map(processes.status, request.nodes))
+        shared = processes.shared = _shared_networks(statuses, request.nodes, processes.ended_jobs)
         await self.start_clients(shared)
         statuses = [await processes.inspect(node) for node in request.nodes]
-        _shared_networks(statuses, request.nodes)
+        _shared_networks(statuses, request.nodes, processes.ended_jobs)
         gateways = [at for it in statuses for name in shared for _, at in it.addresses_in(name)]
         senders = self.client_addresses(gateways)
         watching = await self.observers()
@@ -381,15 +412,19 @@ class ExternalProvisioner(Provisioner):
                 await self.processes.save_log(node)
 
 
-def _shared_networks(statuses: Sequence[ContainerStatus], nodes: Sequence[str]) -> tuple[str, ...]:
+def _shared_networks(
+    statuses: Sequence[ContainerStatus], nodes: Sequence[str], jobs: set[str]
+) -> tuple[str, ...]:
     """The networks that all nodes share, followed by those that only some nodes are in.
 
     Raises:
         NodeFailure: there is no common network, or a container has ended.
     """
     for node, status in zip(nodes, statuses, strict=True):
-        if not status.pid:
+        if not status.pid and node not in jobs:
             raise NodeFailure(f"{node} does not run: it ended with exit code {status.exit_code}")
+    if not (statuses := [status for status in statuses if status.pid]):
+        raise NodeFailure("all services have ended")
     common = [name for name in statuses[0].networks if all(name in it.networks for it in statuses)]
     if not common:
         raise NodeFailure("no network contains all nodes")

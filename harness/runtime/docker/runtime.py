@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing
+from dataclasses import replace
 from functools import cache
 from itertools import chain
 
@@ -17,12 +18,14 @@ from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure, unknown
 from harness.core.programs import Program
 from harness.core.protocols import Containers, ExternalContainers
+from harness.core.services import Service, service_names
 from harness.runtime.controls import TOOLS, why_unavailable
 from harness.runtime.docker import compose, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import NodeProvisioner, node_user
-from harness.runtime.docker.compose_nodes import choose
+from harness.runtime.docker.compose_nodes import choose, sentinels
 from harness.runtime.docker.compose_project import ComposeProvisioner, find_data
+from harness.runtime.docker.compose_services import group_services, with_replicas
 from harness.runtime.docker.engine import Engine, EngineFailure, EngineInfo
 from harness.runtime.docker.owner import Owner, labels
 from harness.runtime.docker.provisioner import Provisioner, provisioned
@@ -56,6 +59,7 @@ class DockerRuntime:
         self._publish = publish
         self.why_nodes = ""
         self._abilities: Mapping[str, str | None] | None = None
+        self._read = cache(compose.read)
         self._lacks_data = cache(_lacks_data)
 
     def missing(self) -> str | None:
@@ -94,7 +98,7 @@ class DockerRuntime:
 
     def nodes_of(self, containers: Containers, wanted: tuple[str, ...]) -> tuple[str, ...]:
         if containers.compose:
-            file = compose.read(containers.compose)
+            file = self._read(containers.compose)
             self.why_nodes = "" if wanted else choose(file.get("services") or {}).why
             return compose.nodes(file, wanted)
         with closing(Engine.connect()) as engine:
@@ -103,6 +107,20 @@ class DockerRuntime:
             if name not in found:
                 raise unknown("container", name, found)
         return wanted or tuple(found)
+
+    def find_services(
+        self, containers: Containers, wanted: tuple[str, ...], is_asked: bool
+    ) -> tuple[Service, ...]:
+        """See :class:`~harness.core.traits.RuntimeTraits`."""
+        file = self._read(containers.compose)
+        services = group_services(named := file.get("services") or {}, wanted)
+        nodes = tuple(service_names(services))
+        # Sentinels stay with the majority of all nodes, so other services must not count.
+        is_one_cluster = wanted or len(services) < 2 or sentinels(named)
+        if is_one_cluster and not is_asked and named.keys() >= {*nodes}:
+            return ()
+        compose.nodes(file := with_replicas(file, nodes), nodes)
+        return _trusted_without_data(file, containers, services)
 
     def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:
         if not containers.compose:
@@ -167,18 +185,38 @@ class DockerRuntime:
 
 
 def _lacks_data(containers: Containers, wanted: tuple[str, ...]) -> str | None:
-    file = compose.read(containers.compose)
+    file = compose.read(containers.compose, wanted)
     nodes = compose.nodes(file, wanted)
     with closing(Engine.connect()) as engine:
         if not (lacking := find_data(engine, file, containers, nodes).lacking):
             return None
-        # Only the current images show whether they declare volumes.
-        providing = compose.provide_images(file, containers.compose, lacking, engine.has_image)
-        with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
-            error = pool.submit(asyncio.run, providing).result()
+        error = _provide_images(engine, file, containers.compose, lacking)
         if not all(engine.has_image(compose.image_of(file, it)) for it in lacking):
             return f"the image of a node is missing ({error})"
         return find_data(engine, file, containers, nodes).refusal()
+
+
+def _provide_images(engine: Engine, file: compose.File, path: str, names: list[str]) -> str | None:
+    """Only the current images show whether they declare volumes."""
+    providing = compose.provide_images(file, path, names, engine.has_image)
+    with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
+        return pool.submit(asyncio.run, providing).result()
+
+
+def _trusted_without_data(
+    file: compose.File, containers: Containers, services: tuple[Service, ...]
+) -> tuple[Service, ...]:
+    """Marks the services without data folders, unless no service has any."""
+    nodes = [*service_names(services)]
+    # A job or a sidecar may mount the folder of a cluster's node, which still owns it.
+    owners = [*service_names(one for one in services if one.is_default and not one.may_end)]
+    with closing(Engine.connect()) as engine:
+        missing = [node for node in nodes if not engine.has_image(compose.image_of(file, node))]
+        _provide_images(engine, file, containers.compose, missing)
+        folders = find_data(engine, file, containers, nodes).all
+        folders += find_data(engine, file, replace(containers, data=()), owners).all
+    having = {folder.service for folder in folders} or {*nodes}
+    return tuple(replace(one, trusted=having.isdisjoint(one.nodes)) for one in services)
 
 
 def _in_virtual_machine(info: EngineInfo) -> bool:

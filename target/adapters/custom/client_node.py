@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import UsageError, unknown
 from harness.core.operations import OR_PEER
-from harness.core.services import called_nodes, service_names, services_of
+from harness.core.services import called_nodes, entry_nodes, service_names, services_of
 
 T = TypeVar("T")
 
@@ -67,6 +67,8 @@ class Node:
         known |= {node: node for node in all_nodes(self._cluster)}
         if name not in known:
             raise unknown("node", name, known)
+        if known[name] != self.name and known[name] in entry_nodes(services_of(self._cluster)):
+            self.answering = self.name + OR_PEER
         return Node(known[name], self._cluster, self.isolation)
 
     def named_by(self, host: str) -> str:
@@ -112,7 +114,7 @@ class Node:
         for service in services_of(self._cluster):
             if self.name in service.nodes:
                 nodes = called_nodes(self._cluster) if service.serves_clients else service.nodes
-                addresses = {node: addresses[node] for node in nodes}
+                addresses = {node: addresses[node] for node in nodes if node in addresses}
         return [addresses.pop(self.name), *addresses.values()]
 
     def note_connection(self, host: object) -> None:
@@ -167,6 +169,6 @@ def node_of(answer: str, cluster: Cluster) -> str | None:
     if answer in (nodes := all_nodes(cluster)):
         return answer
     parts = answer.replace("/", " ").replace(":", " ").split()
-    named = [it for it in nodes if it in parts or cluster.addresses[it] in parts]
+    named = [it for it in nodes if it in parts or cluster.addresses.get(it) in parts]
     named = named or [it for it in nodes if {*parts} & {*re.split(r"[-_.]", it)}]
     return named[0] if len(named) == 1 else None

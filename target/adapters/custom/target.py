@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -18,7 +18,7 @@ from harness.core.operations import BUILT_IN, FIRST_FINAL, MISMATCH, Call, Compl
 from harness.core.operators import NAME_LEADER, TRANSFER
 from harness.core.programs import Program
 from harness.core.protocols import Client, ExternalContainers, NodeStatus, TargetOptions
-from harness.core.services import Service, called_nodes
+from harness.core.services import Service, called_nodes, open_ports
 from harness.core.settings import Settings
 from harness.core.steps import only_reads
 from harness.core.tasks import task_group
@@ -40,10 +40,12 @@ from harness.target.adapters.custom.command_line import (
     offer_other_commands,
 )
 from harness.target.adapters.custom.connections import watch_libraries
+from harness.target.adapters.custom.entry import EntrySearch, Trials
 from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.program_client import LEADER, SETTINGS, ProgramClient
 from harness.target.adapters.custom.program_pool import ProgramPool
 from harness.target.adapters.custom.program_start import cannot_start
+from harness.target.adapters.custom.shards import Shards
 from harness.target.adapters.custom.shared_client import SharedPrograms, program_client_class
 from harness.target.adapters.custom.steps import Pauses
 from harness.target.adapters.custom.user_client import (
@@ -157,6 +159,7 @@ class CustomTarget:
         self._errors = ClientErrors()
         self._pool = ProgramPool(str(self._client), options)
         self._exits = 0
+        self._shards = Shards()
         self._settings_answer: Completion | None = None
         if isinstance(self._client, type):
             add_user_class(self._client)
@@ -270,6 +273,43 @@ class CustomTarget:
     def _node(self, cluster: Cluster, name: str) -> Node:
         return Node(name, cluster, self._options.isolation)
 
+    async def find_entry(
+        self, cluster: Cluster, limit_s: float, asked: Callable[[str], Collection[int]]
+    ) -> str:
+        """See :class:`~harness.core.services.HasServices`."""
+        services = self.node_services
+        if len(services) < 2 or self._options.entry:
+            return ""
+
+        def mark(serving: Collection[Service]) -> None:
+            self.node_services = tuple(
+                replace(service, serves_clients=service in serving) for service in services
+            )
+
+        # This decides node.seeds(). The default services of a Compose file may be one cluster.
+        mark([service for service in services if service.is_default and self._options.external])
+        mark(
+            found := await EntrySearch(cluster, services, self._trials(cluster), asked).run(limit_s)
+        )
+        return ", ".join(service.name for service in found)
+
+    def _trials(self, cluster: Cluster) -> Trials:
+        timeout_s, one_at_a_time = self._options.operation_timeout_s, asyncio.Lock()
+
+        async def probe(node: str) -> tuple[bool, str]:
+            if self._needs_set_up and not await open_ports(cluster, node):
+                return False, f"{node} has no open port"
+            async with one_at_a_time:
+                if self._needs_set_up and (failed := await self._set_up(cluster, node)):
+                    return False, failed
+            return await self._probe(cluster, node, timeout_s)
+
+        async def invoke(node: str, call: Call) -> Completion:
+            async with self._new_client(cluster, node) as client:
+                return await client.invoke(call, timeout_s)
+
+        return Trials(self._options, probe, invoke)
+
     async def await_ready(self, cluster: Cluster, timeout_s: float) -> None:
         """Returns when every running node has answered a call, and at least one call succeeded.
 
@@ -323,14 +363,14 @@ class CustomTarget:
 
         await asyncio.gather(*map(start, await running_nodes(cluster)))
 
-    async def _set_up(self, cluster: Cluster) -> str:
-        """Calls the client's ``set_up_cluster()`` at the first node. Returns what went wrong.
+    async def _set_up(self, cluster: Cluster, node: str = "") -> str:
+        """Calls the client's ``set_up_cluster()`` at a node, or the first. Returns what went wrong.
 
         Raises:
             UsageError: the client has a mistake.
         """
         assert isinstance(self._client, type)
-        node = called_nodes(cluster)[0]
+        node = node or called_nodes(cluster)[0]
         try:
             async with Instance(self._client, self._node(cluster, node)) as client:
                 await client.make()
@@ -454,7 +494,11 @@ class CustomTarget:
             raise UsageError(f"the client's leader() returned {unknown!r}; the nodes are {nodes}")
         # Some nodes only know whether they lead themselves.
         leaders = {it.leader for node, it in statuses.items() if node in running} - {None}
-        if len(leaders) == 1 and len(statuses) >= len(running):
+        is_known = leaders and len(statuses) >= len(running)
+        if is_known and (
+            len(leaders) == 1 or await self._shards.are_led(statuses, self._trials(cluster))
+        ):
+            self._shards.count = self._shards.count or len(leaders)
             return ""
         return no_common_leader(statuses, self._leader_error)
 

@@ -21,6 +21,7 @@ from harness.sql.dialects import ROLLBACK, dialect_of_url, level_name
 from harness.sql.script import REPLICA, Script
 from harness.sql.variety import NAMES, SHORT_KEYS, Variety
 from harness.target.adapters.custom.client_node import Node
+from harness.target.adapters.custom.entry import Trials
 from harness.target.adapters.custom.target import LEADER_S, CustomTarget
 from harness.target.adapters.readiness import FIRST_POLL_S, await_ready, log_tail, running_nodes
 from harness.target.adapters.sql.calls import FUNCTIONS
@@ -244,6 +245,14 @@ class SqlTarget(CustomTarget):
                 return f"{node} does not create the table: {words}"
         self._has_table = True
         return ""
+
+    async def _probe(self, cluster: Cluster, node: str, limit_s: float) -> tuple[bool, str]:  # noqa: ARG002
+        problem = await self._check(cluster, node, node)
+        return not problem, problem
+
+    def _trials(self, cluster: Cluster) -> Trials:
+        """They change nothing, because the tables may not exist yet."""
+        return replace(super()._trials(cluster), options=TargetOptions())
 
     async def _check(self, cluster: Cluster, node: str, server: str) -> str:
         """Why a server is not ready, or an empty text. ``server`` is the node or the replica."""

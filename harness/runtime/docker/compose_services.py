@@ -1,0 +1,146 @@
+"""Turns the long-running services of a Compose file into groups of nodes."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Mapping, Sequence
+from itertools import combinations
+from os.path import commonprefix
+from typing import Any
+
+from harness.core.errors import unknown
+from harness.core.services import Service, replica_names
+from harness.runtime.docker.compose_nodes import (
+    LEADER_NAMES,
+    Services,
+    choose,
+    other_task,
+    program_of,
+    replicas,
+    words_in,
+)
+
+_ROLES = {*LEADER_NAMES, "replica", "slave", "secondary", "standby", "follower", "arbiter"}
+
+
+def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, ...]:
+    """The groups of the ``wanted`` services or replicas, or else of all servers.
+
+    Raises:
+        UsageError: there is no such service.
+    """
+    nodes = {name: _nodes_of(name, services) for name in services}
+    owners = {node: name for name in services for node in (name, *nodes[name])}
+    for name in {*wanted} - owners.keys():
+        raise unknown("service", name, services)
+    default = [owners[name] for name in wanted] or choose(services).nodes
+    others = (
+        name
+        for name, service in services.items()
+        if not (wanted or other_task(name, services) or service.get("network_mode"))
+    )
+    members = {name: [name] for name in (*default, *others) if nodes[name]}
+    for one, other in combinations(members, 2):
+        is_alike = (one in default) == (other in default)
+        if is_alike and _form_cluster(one, other, services):
+            joined = [name for name in members if name in (*members[one], *members[other])]
+            members |= dict.fromkeys(joined, joined)
+    found: dict[str, Service] = {}
+    for names in dict.fromkeys(map(tuple, members.values())):
+        name = commonprefix(names).rstrip("-_.0123456789")  # noqa: RUF071 (no paths)
+        if len(names) == 1 or not words_in(name) or name in (*owners, *found):
+            name = names[0]
+        own = tuple(node for member in names for node in nodes[member])
+        may_end = len(own) == 1 and _may_be_job(name, services)
+        found[name] = Service(name, own, is_default=names[0] in default, may_end=may_end)
+    return tuple(found.values())
+
+
+def _nodes_of(name: str, services: Services) -> tuple[str, ...]:
+    """The names of a service's containers, which must differ from those of other services."""
+    count, stem = replicas(services[name]), name + "-" if name[-1].isdigit() else name
+    while services.keys() & replica_names(stem, max(count, 2)):
+        stem += "-"
+    return (name,) if count == 1 else replica_names(stem, count)
+
+
+def _form_cluster(one: str, other: str, services: Services) -> bool:
+    """Whether two services differ only by a number or a role, or are each other's peers."""
+    first, second = services[one], services[other]
+    stem = words_in(one) - _ROLES
+    is_same = (first.get("image") or first.get("build")) == (
+        second.get("image") or second.get("build")
+    )
+    if stem == words_in(other) - _ROLES:
+        return is_same or bool(stem)
+    peers = _mentions(first, other) and _mentions(second, one)
+    return is_same and peers and program_of(first) == program_of(second)
+
+
+def _mentions(service: Mapping[str, Any], name: str) -> bool:
+    return name in re.split(r"[^\w-]+", json.dumps(service.get("command")))
+
+
+def _may_be_job(name: str, services: Services) -> bool:
+    service = services[name]
+    serves = any(map(service.get, ("ports", "expose", "healthcheck")))
+    return not serves and service.get("restart") not in ("always", "unless-stopped")
+
+
+def with_replicas(file: dict[str, Any], nodes: Collection[str]) -> dict[str, Any]:
+    """A copy of a file in which each replica among the nodes is a service.
+
+    So it gets a fixed address and its own disk. The old name still resolves to all replicas.
+    """
+    old, services = file.get("services") or {}, {}
+    split = {name: _nodes_of(name, old) for name in old if replicas(old[name]) > 1}
+    split = {name: own for name, own in split.items() if {*own} & {*nodes}}
+    for name in old:
+        service = _with_references(old[name], split)
+        if name in split:
+            service.pop("scale", None)
+            service["deploy"] = {**service.get("deploy", {}), "replicas": 1}
+            service.setdefault("image", f"{file['name']}-{name}")
+            service["networks"] = {
+                network: {**settings, "aliases": [*settings.get("aliases", ()), name]}
+                for network, settings in _networks(service).items()
+            }
+        for node in split.get(name, [name]):
+            services[node] = dict(service)
+            service.pop("build", None)
+    return {**file, "services": services}
+
+
+def _with_references(service: Mapping[str, Any], split: Mapping[str, Sequence[str]]) -> Any:
+    changed = dict(service)
+    if isinstance(needed := service.get("depends_on"), Mapping):
+        pairs = ((node, needed[name]) for name in needed for node in split.get(name, [name]))
+        changed["depends_on"] = dict(pairs)
+    for key in ("depends_on", "links", "volumes_from"):
+        if isinstance(entries := service.get(key), list):
+            parts = (entry.partition(":") for entry in entries)
+            changed[key] = [
+                node + colon + rest
+                for name, colon, rest in parts
+                for node in split.get(name, [name])
+            ]
+    return changed
+
+
+def _networks(service: Mapping[str, Any]) -> dict[str, Any]:
+    joined = service.get("networks") or ["default"]
+    return {name: (isinstance(joined, Mapping) and joined[name]) or {} for name in joined}
+
+
+def join_networks(services: dict[str, Any], nodes: Sequence[str]) -> str:
+    """Adds all nodes to one network if they share none, because probes must pass between them.
+
+    Returns its name, or an empty text if nothing has changed.
+    """
+    joined = {node: _networks(services[node]) for node in nodes}
+    name = max(joined[nodes[0]], key=lambda name: sum(name in own for own in joined.values()))
+    outside = [node for node in nodes if name not in joined[node]]
+    for node in outside:
+        services[node] = {**services[node], "networks": {**joined[node], name: {}}}
+    return name if outside else ""
