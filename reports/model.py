@@ -301,7 +301,8 @@ def _left_out(record: RunRecord) -> list[str]:
         return _left_out_of_services(record.plan, record)
     if record.plan and record.plan.spec.optional:
         return _left_out_of_all(record.plan.spec.optional, record)
-    planned = len(record.plan.schedule) if record.plan and record.plan.adapts else 0
+    schedule = record.plan.schedule if record.plan and record.plan.adapts else ()
+    planned = sum(not step.fault.only_if for step in schedule)
     if planned <= len(record.faults):
         return []
     number = f"{planned - len(record.faults)} of {planned} planned faults"

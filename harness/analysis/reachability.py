@@ -62,8 +62,10 @@ def spared_majority(fault: FaultRecord, nodes: Collection[str]) -> frozenset[str
     has_restarted = stopped != {*fault.nodes_with(Effect.DOWN, Effect.PAUSED)}
     if not two_way or has_restarted or fault.spans(Effect.INTERRUPTED):
         return frozenset()
-    running = [it for it in nodes if it not in stopped]
-    sides = (connected(cut, running, it) for it in running)
+    running = [node for node in nodes if node not in stopped]
+    # Nodes that miss another service may be unable to continue.
+    lacking = {*nodes} if stopped - {*nodes} else {node for node, to in cut if to not in nodes}
+    sides = (connected(cut, running, node) for node in running if node not in lacking)
     return next((it for it in sides if len(nodes) / 2 < len(it) < len(nodes)), frozenset())
 
 

@@ -167,12 +167,18 @@ class Exits:
     def _disturbed_by(self, node: str) -> str:
         """The latest fault that has disturbed another service, or the node's connections to one.
 
-        An application may use a dead connection much later. A member of a cluster gets less time,
-        so that its own bugs still show.
+        An application may use a dead connection much later. A member of a cluster gets less time
+        for its first exit, so that its own bugs still show.
         """
         injector, aiming = self.injector, self.injector.aiming
         services = service_names(aiming.spec.services)
-        within_ns = LATE_EXIT_NS if aiming.voters((node,)) else AFTERMATH_NS
+        if not services:
+            return ""
+        within_ns = max(AFTERMATH_NS, round(aiming.spec.recovery_timeout_s * SECOND))
+        if aiming.voters((node,)) and not any(
+            one.follows for one in self.found if one.node == node
+        ):
+            within_ns = LATE_EXIT_NS
         for fault, reach in reversed(aiming.reach.items()):
             record, hit = injector.records.get(fault), reach
             if record and not NemesisTraits.of(injector.nemeses[record.kind]).sees_all_services:
@@ -235,8 +241,8 @@ class Exits:
             figures[UNEXPLAINED_EXITS] = doubts[0] + _more(len(doubts))
         if followed := [ended for ended in self.found if ended.follows]:
             figures[REMARK] = (
-                f"{followed[0]}{_more(len(followed))}, after {followed[0].follows} had disturbed "
-                "another service. It was started again, so it needs a supervisor in production."
+                f"{followed[0]}{_more(len(followed))}, after {followed[0].follows} had taken "
+                "another service from it. It was started again, as a supervisor would do."
             )
         crashes = [it for it in self.found if it.kind == CRASH]
         if crashes:

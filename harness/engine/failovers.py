@@ -69,7 +69,8 @@ def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
         if fault := records.get(step.id):
             held_ns = fault.resolved.get(HELD)
             duration_ns = held_ns if isinstance(held_ns, int) else step.duration_ns
-            schedule.append(replace(step, at_ns=fault.asked_ns, duration_ns=duration_ns))
+            certain = replace(step.fault, only_if=())
+            schedule.append(FaultStep(step.id, fault.asked_ns, duration_ns, certain))
     kinds = {it.fault.kind for it in schedule}
     end_ns = max((it.ended_ns or 0 for it in faults), default=0) + TAIL_NS
     spec = replace(

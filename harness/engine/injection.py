@@ -154,7 +154,8 @@ class Injector:
             if spec is None or not adapts:
                 async with asyncio.TaskGroup() as group:
                     for step in schedule:
-                        group.create_task(self._in_turn(step), name=step.id)
+                        if await self.aiming.is_useful(step.fault):
+                            group.create_task(self._in_turn(step), name=step.id)
             else:
                 adaptive = AdaptiveSchedule(
                     journal, self.cluster.nodes, self._in_turn, self._pause, self._seen, repair

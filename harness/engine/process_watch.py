@@ -84,7 +84,8 @@ class ProcessWatch:
     async def settle(self) -> None:
         """Looks until restarted programs stay up, or until no fault explains their exits."""
         await self.look()
-        while asyncio.get_running_loop().time() < self._settled_s:
+        is_calm = all(record.undone for record in self._exits.injector.records.values())
+        while is_calm and asyncio.get_running_loop().time() < self._settled_s:
             await asyncio.sleep(POLL_S)
             await self.look()
 

@@ -152,7 +152,9 @@ async def _no_recovery(
     nodes = named_in(words, cluster.nodes)
     # A real server that may refuse damaged data must not hide one that has no such reason.
     damaged = injector.claims.of(MAY_EXIT_LATER).of_others("") if injector.paced else ()
-    for node in sorted(cluster.nodes, key=lambda node: node in damaged):
+    # A service may only fail because of one for which it waits.
+    waiting = {node for one in injector.aiming.spec.services if one.after for node in one.nodes}
+    for node in sorted(cluster.nodes, key=lambda node: (node in waiting, node in damaged)):
         if await _exits_again(cluster, node):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
             hit = [f"{it.kind} {it.id}" for it in records if _has_ended(it, node)]

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import combinations
 from random import Random
 
-from harness.core.aims import EACH, NEEDS_DISKS, nodes_of, sides_of
+from harness.core.aims import CALLED, EACH, FILES, NEEDS_DISKS, TRAFFIC, nodes_of, sides_of
 from harness.core.errors import UsageError
 from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultStep
@@ -15,6 +15,9 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis, capability_of
 from harness.core.traits import NemesisTraits
 from harness.nemesis.ranked import DRAWN_FOR_NS
+
+THROUGH_CLIENTS = ("answers", "snapshot")
+"""The capabilities of faults that need a client at the node."""
 
 
 def plan_aimed(
@@ -46,7 +49,21 @@ def plan_aimed(
                 "remove it from --trusted."
             )
     steps = nemesis.plan(rng, nodes, load_ns, variant, spec.intensity)
-    return tuple(replace(step, fault=replace(step.fault, aim=name.aim)) for step in steps)
+    only_if = conditions(nemesis, variant) if name.aim and str(name) not in spec.nemeses else ()
+    return tuple(
+        replace(step, fault=replace(step.fault, aim=name.aim, only_if=only_if)) for step in steps
+    )
+
+
+def conditions(nemesis: Nemesis, variant: str | None = None) -> tuple[str, ...]:
+    """What must hold at an aim that the harness has chosen, so that the fault tests something."""
+    capability, traits = capability_of(nemesis, variant), NemesisTraits.of(nemesis)
+    needed = {
+        TRAFFIC: traits.least_nodes > 1 and not traits.sees_all_services,
+        FILES: capability in NEEDS_DISKS,
+        CALLED: capability in THROUGH_CLIENTS,
+    }
+    return tuple(filter(needed.get, needed))
 
 
 def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:

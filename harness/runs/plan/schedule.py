@@ -37,6 +37,8 @@ def make_nemeses(names: tuple[str, ...]) -> Mapping[str, Nemesis]:
         family, variant = variant_of(name)
         if names.count(name) > 1:
             raise UsageError(f"nemesis {fault_name(name)!r} is named twice")
+        if family == "all" and name != family:
+            raise UsageError(f"{name}: all takes no aim or variant. Name faults, such as kill.")
         nemesis = plugins.nemesis(family)
         if variant is not None and variant not in nemesis.variants:
             known = [fault_name(f"{family}:{item}") for item in nemesis.variants]

@@ -11,25 +11,23 @@ from dataclasses import dataclass, replace
 from itertools import chain, cycle, islice, zip_longest
 from random import Random
 
-from harness.core.aims import CALLED, EACH, FILES, NEEDS_DISKS, TRAFFIC
+from harness.core.aims import CALLED, EACH, TRAFFIC
 from harness.core.fault_names import FaultName, parse_fault
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
-from harness.core.protocols import Nemesis, capability_of
+from harness.core.protocols import Nemesis
 from harness.core.services import Service
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
 from harness.engine.failovers import periods
 from harness.nemesis.combined import numbered
 from harness.nemesis.ranked import DRAWN_FOR_NS, FAULT_NS, FIRST_NS, GAP_NS
-from harness.runs.plan.aimed import plan_aimed, spread
+from harness.runs.plan.aimed import conditions, plan_aimed, spread
 
 STRONGEST = ("kill", "pause", "partition")
 """With ``all``, each service or link gets these faults in every pass. Trusted ones get no more."""
 OTHERS = 3
 """How many other faults each service gets in a pass."""
-THROUGH_CLIENTS = ("answers", "snapshot")
-"""The capabilities of faults that need a client at the node."""
 
 Period = Sequence[FaultStep]
 
@@ -88,9 +86,7 @@ class ServiceTurns:
             step = self.rng.choice(
                 plan_aimed(nemesis, aimed, self.spec, self.rng, DRAWN_FOR_NS)[:2]
             )
-            only_if = self._conditions(name.family, name.variant) if name.aim == EACH else ()
-            fault = replace(step.fault, only_if=only_if)
-            yield [replace(step, duration_ns=min(FAULT_NS, step.duration_ns), fault=fault)]
+            yield [replace(step, duration_ns=min(FAULT_NS, step.duration_ns))]
 
     def _own(self, service: Service, *, is_cluster: bool) -> Iterator[Period]:
         """The periods that ``all`` gives a service as a cluster, or as servers that work alone."""
@@ -106,20 +102,12 @@ class ServiceTurns:
         alone = replace(alone, nemeses=names, from_all=names, seed=self.rng.getrandbits(32))
         steps = []
         for step in self.plan_group(alone):
-            only_if = self._conditions(step.fault.kind) + ((CALLED, TRAFFIC) if is_cluster else ())
+            only_if = conditions(self.nemeses[step.fault.kind])
+            only_if += (CALLED, TRAFFIC) if is_cluster else ()
             steps.append(
                 replace(step, fault=replace(step.fault, aim=service.name, only_if=only_if))
             )
         return cycle(periods(steps))
-
-    def _conditions(self, name: str, variant: str | None = None) -> tuple[str, ...]:
-        capability, traits = capability_of(self.nemeses[name], variant), self._traits(name)
-        needed = {
-            TRAFFIC: traits.least_nodes > 1 and not traits.sees_all_services,
-            FILES: capability in NEEDS_DISKS,
-            CALLED: capability in THROUGH_CLIENTS,
-        }
-        return tuple(filter(needed.get, needed))
 
 
 def _in_turn(streams: Iterable[Iterable[Period]]) -> Iterator[Period]:

@@ -29,7 +29,6 @@ def test_a_server_that_never_recovered_from_an_error_may_exit_late(
         Operation(0, 0, Call("read", "k"), outcome, start, 30, node=node)
         for node, outcome, start in calls
     ]
-    injector.aiming = Mock(reach={})
     injector.aiming.spec.services = ()
     exits = Exits(injector, exact=False)
     exits.add("n1")
