@@ -18,15 +18,14 @@ from harness.nemesis.faults import required, until
 
 POLL_S = 0.04
 RECENT_CALLS = 3000
-MOST_VALUES = 12
 
 
 class Traffic:
     """The calls on some links. ``only_reads`` has those of each service."""
 
     def __init__(self, context: FaultContext, links: list[Link]) -> None:
-        self._network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
-        self._known, self._links, self._numbers = context.seen.points, links, count()
+        self.network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
+        self.occurrences, self._links, self._numbers = Counter[str](), links, count()
         self._services, self._asking = service_names(context.services), asyncio.Lock()
         self._traps: dict[str, Trap] = {}
         self._caught: dict[str, Catch] = {}
@@ -39,12 +38,12 @@ class Traffic:
     async def update(self) -> None:
         """Sends the traps to the network, and learns of the latest calls."""
         async with self._asking:
-            latest, self._caught = await self._network.trap(self._services, self._traps)
+            latest, self._caught = await self.network.trap(self._services, self._traps)
         for seen in latest:
             self._made[seen.caller] += seen.times
             self._pairs[seen.previous, seen.call] += seen.times if seen.previous else 0
             if (seen.caller, seen.callee) in self._links:
-                self._known.add({seen.call: seen.times})
+                self.occurrences[seen.call] += seen.times
                 self.only_reads[self.service(seen.caller)][seen.call] = seen.only_reads
 
     async def wait(self, is_over: Callable[[], object], limit_s: float) -> None:
@@ -122,12 +121,12 @@ def recent_values(seen: Observations) -> set[str]:
 
 
 def values_in(catch: Catch, values: set[str]) -> tuple[str, ...]:
-    """Which of the values are in a caller's latest data, as text or as 32-bit numbers."""
-    present: list[str] = []
+    """The values in a connection's last segment that has any, as text or as 32-bit numbers."""
     for data in map(bytes.fromhex, catch.recent):
         words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1"))}
         for at in range(len(data) - 3):
             words.add(str(int.from_bytes(data[at : at + 4], "big")))
             words.add(str(int.from_bytes(data[at : at + 4], "little")))
-        present += sorted(words & values)
-    return tuple(dict.fromkeys(present))[:MOST_VALUES]
+        if present := sorted(words & values):
+            return tuple(present)
+    return ()

@@ -42,8 +42,8 @@ PATIENCE_S = 5.0
 """How long it waits for the first call of a restarted node, or for a step that it repeats."""
 FAULT_NS, GAP_NS = 20 * SECOND, 3 * SECOND
 """The last rounds of a fault fill the gap."""
-FIRST_HOLD_MS, LONGEST_HOLD_MS = 3000, 20_000
-"""The hold doubles with every second turn at a point, because most expiries cannot be seen."""
+HOLDS_MS, LONGEST_HOLD_MS = (3000, 6000, 3000, 12_000), 20_000
+"""A point gets these holds in turn, because most expiries cannot be seen."""
 TAKEOVER_MS = 1500
 """The time for another node's work after a lock has expired."""
 AHEAD_S = 0.3
@@ -58,7 +58,7 @@ class Step(NamedTuple):
     call: str
     action: str
     hold_ms: int = 0
-    round: int = 0
+    round: int = -1
 
     @property
     def point(self) -> str:
@@ -77,6 +77,8 @@ class CallsFault:
         self.tasks: list[asyncio.Task[None]] = []
         self.nodes: tuple[str, ...] = ()
         self.done: list[tuple[Step, Hit]] = []
+        self.besides: list[Hit] = []
+        """Where the kills have hit the work of threads that were not caught."""
         self.rng, self.is_over = Random(self.seed), False
 
     async def begin(self, context: FaultContext) -> Resolved:
@@ -105,7 +107,8 @@ class CallsFault:
             # These faults mostly equal one at the change before or after them.
             is_weak = self.traffic.only_reads[service][step.call] or step.action == BEFORE
             visits = known.visits[step.point] + (known.misses[step.point] if misses else 0)
-            return 2 * visits + 2 if is_weak else visits, known.rank(step.call)[1]
+            rarity = self.traffic.occurrences[step.call].bit_length()
+            return 2 * visits + 2 if is_weak else visits, rarity
 
         while not (self.steps or self.is_over):
             if not (every := self._steps(context, service)):
@@ -123,9 +126,7 @@ class CallsFault:
         calls, visits = sorted(self.traffic.only_reads[service]), context.seen.points.visits
         actions = ACTIONS if self.how == "every" else (self.how,)
         steps = (Step(service, call, action) for call, action in product(calls, actions))
-        return [
-            step._replace(hold_ms=FIRST_HOLD_MS << visits[step.point] // 2 % 3) for step in steps
-        ]
+        return [step._replace(hold_ms=HOLDS_MS[visits[step.point] % 4]) for step in steps]
 
     async def _round(
         self, context: FaultContext, steps: list[Step], needed: int, limit_s: float
@@ -152,7 +153,7 @@ class CallsFault:
     async def _act(
         self, context: FaultContext, taken: list[tuple[Step, Catch]], *, may_pause: bool
     ) -> None:
-        (first, (node, *_)), processes = taken[0], context.cluster.processes
+        first, node, processes = taken[0][0], taken[0][1].node, context.cluster.processes
         expiries = (catch.lock_ms + TAKEOVER_MS for _, catch in taken)
         hold_ms = max([first.hold_ms, *(ms for ms in expiries if ms <= LONGEST_HOLD_MS)])
         if first.action in KILLS:
@@ -161,27 +162,34 @@ class CallsFault:
         elif pauses := first.action == HOLD and may_pause:
             context.take(PAUSED, (node,))
             await processes.pause(node)
-        number, values = len(self.done), recent_values(context.seen)
+        number, at_ns, values = len(self.done), context.seen.now(), recent_values(context.seen)
         for planned, catch in taken:
             step = planned._replace(hold_ms=hold_ms, round=number)
-            words, kind = self._words(step, catch)
-            hit = Hit(node, context.seen.now(), words, kind, values_in(catch, values))
-            self.done.append((step, hit))
+            self.done.append((step, self._hit(step, catch, at_ns, values)))
             context.seen.points.visits[step.point] += 1
+        if first.action in KILLS:
+            values -= {value for _, hit in self.done[number:] for value in hit.values}
+            for catch in await self.traffic.network.last_calls(node):
+                hit = self._hit(Step(first.service, catch.call, AFTER), catch, at_ns, values)
+                self.besides += [hit] if hit.values else []
+                values -= {*hit.values}
         if first.action == HOLD:
             await asyncio.sleep(hold_ms / 1000 - AHEAD_S)
             if pauses:
                 await let_go(context, PAUSED, processes.resume, node)
             await asyncio.sleep(AHEAD_S)
 
-    def _words(self, step: Step, catch: Catch) -> tuple[str, str]:
+    def _hit(self, step: Step, catch: Catch, at_ns: int, values: set[str]) -> Hit:
         place = self.traffic.place(step.call, is_answered=step.action == AFTER)
+        if step.round < 0:  # This thread was not caught, so it may have made further calls.
+            place = f"after {quoted(step.call)}"
         lost = "the answer to" if catch.is_answer else "its connection at"
         words, kind = {
             HOLD: (f"was held for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
             LOSE: (f"lost {lost} {quoted(step.call)}", "loses an answer"),
         }.get(step.action, (f"was killed {place}", "is killed between two calls"))
-        return f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
+        words, kind = f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
+        return Hit(catch.node, at_ns, step.point, words, kind, values_in(catch, values))
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for a first hit, and lets each service finish its round."""
@@ -197,7 +205,10 @@ class CallsFault:
         for service in self.traffic.only_reads:
             points.update({step.point: 0 for step in self._steps(context, service)})
         figures = {POINTS: freeze(dict(points)), POINT_KIND: "call point"}
-        figures |= {STEPS: tuple(map(tuple, steps)), HITS: tuple(map(tuple, hits))}
+        figures |= {
+            STEPS: tuple(map(tuple, steps)),
+            HITS: tuple(map(tuple, [*hits, *self.besides])),
+        }
         kinds = [f"{kind} ({times}×)" for kind, times in Counter(hit.kind for hit in hits).items()]
         words = sorted(kinds) if len(hits) > MOST_NAMED else [hit.words for hit in hits]
         return Proof(True, "; ".join(words), figures)

@@ -339,7 +339,11 @@ class Agent:
 
     def _do_trap(self, services: dict[str, str], traps: dict[str, object]) -> Answer:
         """Sets the traps for calls. Returns the calls that were ``seen`` and ``caught``."""
-        return self._link_controls().shaper.trap(services, traps)
+        return self._link_controls().shaper.calls("obey", services, traps)
+
+    def _do_last_calls(self, node: str) -> Answer:
+        """Returns a node's latest ``calls``: [[name, data in hexadecimal], …]."""
+        return self._link_controls().shaper.calls("last_calls", node)
 
     def _do_shaped(self) -> Answer:
         """Returns the counts since ``firewall``: ``links`` [[from, to, counts], …]."""

@@ -46,7 +46,7 @@ class Catch(NamedTuple):
 
     Attributes:
         lock_ms: the expiry of a lock that the caller has just asked for, or 0.
-        recent: the latest data of the connection and then of the caller, in hexadecimal. It may
+        recent: the latest data of the connection, in hexadecimal. It may
             contain secrets, so it is never stored.
     """
 
@@ -62,11 +62,12 @@ class Hit(NamedTuple):
 
     Attributes:
         kind: the same for all hits with one action in one service.
-        values: the clients' keys and arguments that the node was handling, the latest first.
+        values: the clients' keys and arguments in the call, or else in the one before it.
     """
 
     node: str
     at_ns: int
+    point: str
     words: str
     kind: str
     values: tuple[str, ...]
@@ -78,6 +79,9 @@ class TrapsCalls(Protocol):
 
     async def follow_calls(self, nodes: Sequence[str]) -> None:
         """Begins to read. Statements that were prepared earlier have no names."""
+
+    async def last_calls(self, node: str) -> list[Catch]:
+        """What a killed node has sent and received last, the latest first."""
 
     async def trap(
         self, services: Mapping[str, str], traps: Mapping[str, Trap]

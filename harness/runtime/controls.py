@@ -227,6 +227,10 @@ class Network(Paths):
         caught = {name: Catch(**catch) for name, catch in answer["caught"].items()}
         return [Seen(*call) for call in answer["seen"]], caught
 
+    async def last_calls(self, node: str) -> list[Catch]:
+        answer = await self._agent.request("last_calls", node=node)
+        return [Catch(node, call, True, 0, [data]) for call, data in answer["calls"]]
+
     async def let_go(self, link: Link, packets: int | None = None) -> None:
         await self._agent.request("let_go", link=link, packets=packets)
 

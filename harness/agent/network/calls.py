@@ -50,10 +50,11 @@ class _Connection:
 
     server: End
     reader: Reader = field(default_factory=Reader)
-    recent: deque[bytes] = field(default_factory=lambda: deque(maxlen=8))
+    recent: deque[bytes] = field(default_factory=lambda: deque(maxlen=4))
     numbers: dict[End, int] = field(default_factory=dict)
     held: dict[End, list[tuple[Packet, Send]]] = field(default_factory=dict)
     call: str = ""
+    last_call: str = ""
     name: str = ""
     position: int = 0
     called_ns: int = 0
@@ -65,7 +66,7 @@ class _Connection:
 class _Caller:
     """What a node has done last, on any connection."""
 
-    recent: deque[bytes] = field(default_factory=lambda: deque(maxlen=40))
+    recent: deque[tuple[str, bytes]] = field(default_factory=lambda: deque(maxlen=60))
     call: str = ""
     answered_ns: int = 0
     callee: str = ""
@@ -99,6 +100,11 @@ class Calls:
                 send(verdict(packet, True, as_reset(packet)))
         caught = {name: catch for name, (_, _, catch) in self._caught.items()}
         return {"seen": [[*call, count] for call, count in seen.items()], "caught": caught}
+
+    def last_calls(self, node: str) -> dict[str, object]:
+        """Forgets a node's latest segments, and returns each with its call, the last one first."""
+        recent = self._callers.pop(node, _Caller()).recent
+        return {"calls": [(call, data.hex()) for call, data in recent if call]}
 
     def holds(self, packet: Packet, source: str, to: str, send: Send, now_ns: int) -> bool:
         """Reads a packet. Returns True if ``send`` will get its verdict later."""
@@ -138,8 +144,7 @@ class Calls:
         is_answer = bool(connection.pushed) and not is_stream
         node, callee = (receiver[0], sender[0]) if is_answer else (sender[0], receiver[0])
         caller = self._callers[node]
-        for recent in (caller.recent, connection.recent):
-            recent.appendleft(data[:KEPT_BYTES])
+        connection.recent.appendleft(data[:KEPT_BYTES])
         if is_answer:
             connection.reader.answered(data)
             call, connection.call = connection.call, ""
@@ -147,6 +152,7 @@ class Calls:
                 caller.answered_ns = now_ns if call == caller.call else 0
         else:
             call = self._called(connection, node, callee, data, now_ns)
+        caller.recent.appendleft((connection.last_call, data[:KEPT_BYTES]))
         for name, trap in self._traps.items():
             # The messages of a stream have no answers.
             is_due = call in trap["calls"] and (is_stream or trap["calls"][call] == is_answer)
@@ -158,7 +164,7 @@ class Calls:
                     "call": call,
                     "is_answer": is_answer,
                     "lock_ms": caller.lock_ms if now_ns - caller.locked_ns < LOCKED_NS else 0,
-                    "recent": [part.hex() for part in (*connection.recent, *caller.recent)],
+                    "recent": [part.hex() for part in connection.recent],
                 }
                 self._caught[name] = connection, sender, catch
 
@@ -186,7 +192,8 @@ class Calls:
         only_reads = all(request.only_reads for request in requests)
         previous = caller.call if now_ns - caller.answered_ns < NEXT_NS else ""
         self._seen[node, callee, call, previous, only_reads] += 1
-        connection.call, connection.name, connection.called_ns = call, name, now_ns
+        connection.call = connection.last_call = call
+        connection.name, connection.called_ns = name, now_ns
         caller.callee, caller.call, caller.answered_ns = service, call, 0
         return call
 

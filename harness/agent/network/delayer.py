@@ -8,7 +8,7 @@ The agent sends requests as JSON. There are these kinds:
 - A list of three items releases packets that a link holds: the index of the receiving node, the
   name of the sender, and the number of packets. Null as the number means all packets.
 - A number is the index of a node whose new sockets come with the request.
-- ``["calls", services, traps]`` goes to :meth:`Calls.obey`, and gets its answer.
+- A list that begins with the name of a method of :class:`Calls` calls it, and gets its result.
 - Null changes nothing. It only asks for the counts.
 
 Each other answer is a list with one object for each receiving node. The object maps a sender's
@@ -263,8 +263,8 @@ def main(descriptors: Sequence[int]) -> None:
     receive = {queue: node.receive for queue, node in zip(others[::3], nodes)}
 
     def handle(request: Any) -> object:
-        if isinstance(request, list) and request[:1] == ["calls"]:
-            return calls.obey(*request[1:])
+        if isinstance(request, list) and request and isinstance(request[0], str):
+            return getattr(calls, request[0])(*request[1:])
         if isinstance(request, int):
             old, (queue, raw4, raw6) = nodes[request], passed[-3:]
             new = nodes[request] = _NodeQueue(queue, raw4, raw6, timers, calls)

@@ -126,11 +126,11 @@ class Shaper:
             index = list(self._machines).index(link[1])
             self._ask([index, link[0], packets])
 
-    def trap(self, services: Mapping[str, str], traps: Mapping[str, object]) -> dict[str, Any]:
-        """See :meth:`harness.agent.network.calls.Calls.obey`."""
+    def calls(self, method: str, *arguments: object) -> dict[str, Any]:
+        """Calls a method of :class:`harness.agent.network.calls.Calls`."""
         if self._helper is None:
             raise ToolFailed("the helper that reads calls does not run")
-        return dict(self._helper.ask(["calls", services, traps]))
+        return dict(self._helper.ask([method, *arguments]))
 
     def counts(self) -> Counts:
         """How many packets of each link were delayed, lost and so on until now.
