@@ -11,11 +11,11 @@ import asyncio
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
-from itertools import groupby, product
+from itertools import cycle, groupby, product
 from random import Random
-from typing import Literal, NamedTuple
+from typing import Literal
 
-from harness.core.calls import CALLS, HITS, Catch, Hit
+from harness.core.calls import CALLS, HITS, Catch, Hit, Step
 from harness.core.cluster import Link
 from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
@@ -36,7 +36,7 @@ from harness.nemesis.selectors import DOWN, PAUSED
 
 ACTIONS = AFTER, HOLD, LOSE, BEFORE = "kill-after", "hold", "lose", "kill-before"
 KILLS = AFTER, BEFORE
-AIM_S = 0.4
+AIM_S = 0.5
 """How long a round waits for its first call, and then for further ones."""
 PATIENCE_S = 5.0
 """How long it waits for the first call of a restarted node, or for a step that it repeats."""
@@ -51,20 +51,6 @@ AHEAD_S = 0.3
 MOST_NAMED = 4
 
 
-class Step(NamedTuple):
-    """An action at a call. ``service`` is empty if all nodes are alike."""
-
-    service: str
-    call: str
-    action: str
-    hold_ms: int = 0
-    round: int = -1
-
-    @property
-    def point(self) -> str:
-        return f"{self.call} ({self.action})"
-
-
 @dataclass(kw_only=True)
 class CallsFault:
     """Visits the points of all services at once. It repeats ``steps`` if it has some."""
@@ -76,7 +62,7 @@ class CallsFault:
     def __post_init__(self) -> None:
         self.tasks: list[asyncio.Task[None]] = []
         self.nodes: tuple[str, ...] = ()
-        self.done: list[tuple[Step, Hit]] = []
+        self.done: list[Hit] = []
         self.besides: list[Hit] = []
         """Where the kills have hit the work of threads that were not caught."""
         self.rng, self.is_over = Random(self.seed), False
@@ -98,9 +84,11 @@ class CallsFault:
 
     async def _visit(self, context: FaultContext, service: str) -> None:
         repeated = (step for step in self.steps if step.service == service)
-        for _, steps in groupby(repeated, lambda step: step.round):
-            if not context.is_late():
-                await self._round(context, [*steps], 1, PATIENCE_S)
+        rounds = [[*steps] for _, steps in groupby(repeated, lambda step: step.round)]
+        for number, steps in enumerate(cycle(rounds)):  # Not each hit does harm.
+            if self.is_over and (number >= len(rounds) or context.is_late()):
+                break
+            await self._round(context, steps, 1, PATIENCE_S)
         known = context.seen.points
 
         def turn(step: Step, *, misses: bool = True) -> tuple[int, int]:
@@ -165,10 +153,10 @@ class CallsFault:
         number, at_ns, values = len(self.done), context.seen.now(), recent_values(context.seen)
         for planned, catch in taken:
             step = planned._replace(hold_ms=hold_ms, round=number)
-            self.done.append((step, self._hit(step, catch, at_ns, values)))
+            self.done.append(self._hit(step, catch, at_ns, values))
             context.seen.points.visits[step.point] += 1
         if first.action in KILLS:
-            values -= {value for _, hit in self.done[number:] for value in hit.values}
+            values -= {value for hit in self.done[number:] for value in hit.values}
             for catch in await self.traffic.network.last_calls(node):
                 hit = self._hit(Step(first.service, catch.call, AFTER), catch, at_ns, values)
                 self.besides += [hit] if hit.values else []
@@ -189,7 +177,7 @@ class CallsFault:
             LOSE: (f"lost {lost} {quoted(step.call)}", "loses an answer"),
         }.get(step.action, (f"was killed {place}", "is killed between two calls"))
         words, kind = f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
-        return Hit(catch.node, at_ns, step.point, words, kind, values_in(catch, values))
+        return Hit(catch.node, at_ns, step, words, kind, values_in(catch, values))
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for a first hit, and lets each service finish its round."""
@@ -200,14 +188,14 @@ class CallsFault:
             task.result()
         if not self.done:
             return TOO_LATE if context.is_late() else Proof(False, "no call was caught")
-        steps, hits = zip(*self.done, strict=True)
+        steps, hits = [hit.step for hit in self.done], self.done
         points = Counter(step.point for step in steps)
         for service in self.traffic.only_reads:
             points.update({step.point: 0 for step in self._steps(context, service)})
         figures = {POINTS: freeze(dict(points)), POINT_KIND: "call point"}
         figures |= {
-            STEPS: tuple(map(tuple, steps)),
-            HITS: tuple(map(tuple, [*hits, *self.besides])),
+            STEPS: freeze(steps),
+            HITS: freeze([*hits, *self.besides]),
         }
         kinds = [f"{kind} ({times}×)" for kind, times in Counter(hit.kind for hit in hits).items()]
         words = sorted(kinds) if len(hits) > MOST_NAMED else [hit.words for hit in hits]

@@ -57,6 +57,23 @@ class Catch(NamedTuple):
     recent: Sequence[str]
 
 
+class Step(NamedTuple):
+    """An action at a call. ``service`` is empty if all nodes are alike.
+
+    The steps of one ``round`` hit one node together. It is -1 for a call that was not caught.
+    """
+
+    service: str
+    call: str
+    action: str
+    hold_ms: int = 0
+    round: int = -1
+
+    @property
+    def point(self) -> str:
+        return f"{self.call} ({self.action})"
+
+
 class Hit(NamedTuple):
     """What a fault did at one call.
 
@@ -67,7 +84,7 @@ class Hit(NamedTuple):
 
     node: str
     at_ns: int
-    point: str
+    step: Step
     words: str
     kind: str
     values: tuple[str, ...]

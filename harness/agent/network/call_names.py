@@ -58,9 +58,7 @@ class Reader:
             return [Request(http[1], _pattern(http[2], 4), http[1] in ("GET", "HEAD", "OPTIONS"))]
         if _ARRAY.match(text):
             requests = [request for words in _commands(text) for request in _redis(*words)]
-        elif data[3:4] == b"\0" and 0 < len(data) - 4 == int.from_bytes(data[:3], "little"):
-            if data[4] not in (1, 3, 14, 22, 23, 25):
-                return None
+        elif _is_mysql(data):
             requests = self._mysql(data[4], text[5:])
         elif re.match("[QPBC]\0", text) and int.from_bytes(data[1:5], "big") < len(data):
             requests = [*self._postgresql(data, text)]
@@ -102,6 +100,12 @@ class Reader:
             elif text[at] == "B":
                 yield from self._execute(second)
             at = end
+
+
+def _is_mysql(data: bytes) -> bool:
+    """A message type of PostgreSQL can look like the length, but is followed by Sync or Flush."""
+    is_whole = 0 < len(data) - 4 == int.from_bytes(data[:4], "little")
+    return is_whole and data[4] in (1, 3, 14, 22, 23, 25) and not data.endswith(b"\0\0\0\4")
 
 
 def _sql(text: str) -> Iterator[Request]:

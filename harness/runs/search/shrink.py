@@ -9,11 +9,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.checker.causes.calls import suspects
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
-from harness.core.verdict import ExitCode, Verdict
+from harness.core.values import freeze
+from harness.core.verdict import ExitCode, Verdict, gravest
 from harness.engine.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
@@ -183,7 +185,9 @@ def first_failure(record: RunRecord, signature: Signature) -> Failure:
     """Converts a recorded run to the failure with which the search begins."""
     plan = plan_of(record)
     plan = replace(plan, spec=replace(plan.spec, keep_going=False))
-    return signature.failure(plan, record)
+    worst = gravest(record.results)
+    steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
+    return replace(signature.failure(plan, record), suspects=steps)
 
 
 def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:

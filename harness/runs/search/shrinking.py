@@ -19,9 +19,11 @@ from typing import Any, TypeAlias, TypeVar
 
 from harness.analysis.delta_debugging import try_parts
 from harness.core.application import SET_UP
-from harness.core.faults import FaultSpec
+from harness.core.calls import CALLS
+from harness.core.faults import FaultSpec, FaultStep
 from harness.core.operations import Call
 from harness.core.plan import Plan, Script
+from harness.core.points import STEPS
 from harness.core.steps import steps_of
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
@@ -35,6 +37,7 @@ AFTER_NS = 100 * MILLISECOND
 """How long the load continues after the failure or after the last planned event."""
 
 SHORTEST_FAULT_NS = 50 * MILLISECOND
+SUSPECT_S = 15.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +49,7 @@ class Failure:
         script: the calls that the clients made.
         key: the key of the violation, if it has one.
         proof: the places in ``script.calls`` of the calls that prove the violation.
+        suspects: steps of faults, one of which may be enough. The most likely one is first.
     """
 
     plan: Plan
@@ -53,6 +57,7 @@ class Failure:
     script: Script
     key: Value = None
     proof: frozenset[int] = field(default=frozenset(), kw_only=True)
+    suspects: tuple[Value, ...] = field(default=(), kw_only=True)
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""
@@ -230,6 +235,19 @@ def _one_key(search: _Search) -> None:
     if not plan.simulated and key is not None and {key} < {*_keys(plan)}:
         alone = _only_keys(plan, [key])
         search(alone if plan.schedule else _with_gaps_up_to(alone, LEAST_LOAD_NS) or alone)
+
+
+def _one_suspect(search: _Search) -> None:
+    """Tries each suspected step alone. Its fault repeats it for some time."""
+    plan = search.plan
+    for fault in [step for step in plan.schedule if step.fault.kind == CALLS][:1]:
+        load_s = min(plan.spec.time_limit_s, SUSPECT_S)
+        for suspect in search.failure.suspects:
+            aimed = replace(fault.fault, params={**fault.fault.params, STEPS: (suspect,)}, aim="")
+            alone = FaultStep(fault.id, SECOND, round((load_s - 2) * SECOND), aimed)
+            spec = replace(plan.spec, time_limit_s=load_s)
+            if search(replace(plan, spec=spec, schedule=(alone,))):
+                return
 
 
 def _only_proof(search: _Search) -> None:
@@ -462,6 +480,7 @@ _FEWER_FAULTS = ("fewer faults", _fewer_in("schedule"))
 _EARLIER_END = ("an earlier end", _earlier_end)
 _ONE_KEY = ("one key", _one_key)
 _COARSE: Sequence[tuple[str, Step]] = (
+    ("one fault point", _one_suspect),
     _ONE_KEY,
     ("the calls of the proof", _only_proof),
     _EARLIER_END,

@@ -25,6 +25,7 @@ from harness.runs.plan.schedule import can_plan
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
 from harness.runs.search.swarm import TRANSACTIONS, swarm
 from harness.runs.series.themes import (
+    BACKGROUND_RATE,
     QUIET,
     READS,
     SERVICE_THEMES,
@@ -75,6 +76,8 @@ class Explorer:
         self._hurried: tuple[str, ...] | None = None
         """The faults that were inconclusive, until their run with more time has ended."""
         self._is_diskless = False
+        application = self._can.system.application
+        self._rate_factor = BACKGROUND_RATE if application and application.rules else 1.0
         self.first = _combination(next(self._specs()))
         self.hints = [*self._can.hints()]
 
@@ -120,6 +123,8 @@ class Explorer:
         spec = run.spec
         if not searches_states(spec):
             self._ended[spec.asked_nemeses][run.exit_code] += 1
+        if run.exit_code is ExitCode.UNKNOWN and self._rate_factor < 1:
+            self._rate_factor = max(self._rate_factor / 2, BACKGROUND_RATE / 4)
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
         # A server that gets {data} may write later, for example at its first snapshot.
         if run.diskless and spec.server and "{data}" not in spec.server and not self._is_diskless:
@@ -205,7 +210,7 @@ class Explorer:
             replace(self.spec, workload=workload),
             time_limit_s=float(max(shortest_s, round(theme.seconds * length * self._scale))),
             intensity="normal" if self._is_slow else theme.intensity,
-            rate=theme.rate,
+            rate=theme.rate * self._rate_factor,
         )
         spec = replace(spec, nodes=theme.nodes if theme.nodes in can.sizes else can.sizes[0])
         if theme is QUIET:

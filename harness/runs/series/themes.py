@@ -46,8 +46,15 @@ STATES = Theme("crash:every", 30, LOSSES, nodes=1)
 STATES_SHARE, STATES_SHARE_ALONE = 0.2, 0.5
 """Its share of the time if the system can have one node, and if it cannot have more."""
 
+BACKGROUND_RATE = 1 / 8
+"""A factor for the rates if the system works in the background. A backlog would hide each fault's
+harm, because an eventual rule is undecided while the system makes progress."""
+
 SERVICE_THEMES = (
-    Theme("all", 30, LOSSES),
+    Theme("calls", 40, LOSSES),
+    Theme("all", 25, LOSSES),
+    Theme("calls:hold", 30, READS),
+    Theme("calls", 30),
     QUIET,
     Theme("partition@each", 15, LOSSES),
     Theme("pause@each", 15, READS),
@@ -81,6 +88,7 @@ THEMES = (
     Theme("membership,kill,snapshot", 20),
     Theme("disk:io-error", 10, LOSSES, "brutal", nodes=1),
     Theme("churn,slow,answers", 20, LOSSES),
+    Theme("calls", 25, LOSSES),
     Theme("all", 40, nodes=5),
     Theme("crash,partition:one", 25, rate=300.0),
     Theme(None, 20),

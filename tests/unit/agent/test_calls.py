@@ -92,6 +92,13 @@ def test_any_bytes_get_plain_names(start, rest):
         assert (request.verb + request.subject).isprintable()
 
 
+def test_no_length_makes_one_database_look_like_the_other():
+    for padding in (" " * length for length in range(100)):
+        bind = postgresql("B", "", "", padding) + postgresql("S")
+        assert Wire().names(postgresql("P", "", "UPDATE a"), bind) == ["UPDATE a"]
+        assert Wire().names(mysql(3, f"UPDATE a{padding}".encode())) == ["UPDATE a"]
+
+
 def test_values_without_digits_make_a_limited_number_of_points():
     keys = [first + second for first in "abcdefgh" for second in "abcdefgh"]
     assert len({*Wire().names(*(redis(f"GET {key}") for key in keys))}) == MOST_NAMES + 1
