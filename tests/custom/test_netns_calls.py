@@ -1,0 +1,109 @@
+"""Faults at calls, in an API that saves an order and ships it. The shop's log is the oracle."""
+
+import json
+import sys
+from urllib.request import urlopen
+
+import msgspec
+import pytest
+
+import harness
+from harness.core.calls import HITS, Hit
+from harness.core.outcome import RunOutcome
+from harness.runs.search.shrink import first_failure, signature_of
+from harness.runs.search.shrinking import shrink
+from harness.store import load_run
+from tests.cli.commands import need
+
+pytestmark = pytest.mark.netns
+SLOW = [pytest.param(action, marks=pytest.mark.soak) for action in ("kill-after", "hold")]
+
+SERVER = """
+import json, sys
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.request import urlopen
+
+paths = set()
+
+def ask(path):
+    return json.load(urlopen(f"http://{sys.argv[2]}{path}", b""))
+
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        if not sys.argv[2:]:
+            print(self.path + "\\n", end="", flush=True)
+            answer = [*paths] if self.path == "/all" else self.path not in paths
+            paths.add(self.path)
+        elif self.path == "/all":
+            answer = ask("/all")
+        else:
+            answer = ask("/save" + self.path) and ask("/ship" + self.path)
+        self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + json.dumps(answer).encode())
+
+ThreadingHTTPServer(("", int(sys.argv[1])), Handler).serve_forever()
+"""
+
+
+class Orders:
+    def __init__(self, node):
+        self.url = f"http://{node.address(8000)}"
+
+    def post(self, path):
+        with urlopen(f"{self.url}/{path}", b"", 20) as answer:
+            return json.load(answer)
+
+    @harness.operation(order=harness.unique)
+    def place(self, _key, order):
+        self.post(order)
+
+    @harness.eventually
+    def saved_orders_are_shipped(self, _key, calls):
+        paths = self.post("all")
+        orders = {call["order"] for call in calls.acknowledged("place") + calls.unknown("place")}
+        saved = {order for order in orders if f"/save/{order}" in paths}
+        assert saved <= {order for order in orders if f"/ship/{order}" in paths}
+
+
+def run(folder, action):
+    """Returns the record, and for each caught call whether it reached the shop."""
+    need("netns")
+    (folder / "server.py").write_text(SERVER)
+    command = f"{sys.executable} {folder}/server.py"
+    services = {
+        "shop": {"command": f"{command} 9000"},
+        "api": {"command": f"{command} 8000 {{shop:9000}}", "after": ["shop"]},
+    }
+    options = {"time_limit": 6, "recovery_timeout": 4, "operation_timeout": 20, "concurrency": 4}
+    result = harness.run(
+        workload=Orders,
+        services=services,
+        entry="api",
+        nemesis=f"calls:{action}",
+        rate=20,
+        out=folder,
+        **options,
+    )
+    record = load_run(result.folder)
+    arrived = (result.folder / "nodes" / "shop" / "log.txt").read_text().split()
+    hits = msgspec.convert(record.faults[0].took_effect.figures[HITS], list[Hit])
+    caught = (hit for hit in hits if hit.step.round >= 0)
+    return record, {
+        hit.step.call.split()[-1].replace("*", *hit.values) in arrived for hit in caught
+    }
+
+
+@pytest.mark.parametrize("action", ["kill-before", "lose", *SLOW])
+def test_only_a_kill_before_a_call_keeps_it_from_taking_effect(tmp_path, action):
+    assert run(tmp_path, action)[1] == {action != "kill-before"}
+
+
+@pytest.mark.soak
+def test_the_cause_names_the_call_and_shrink_tries_it_first(tmp_path):
+    record, _ = run(tmp_path, "lose")
+    assert record.ending.outcome is RunOutcome.BROKEN
+    assert record.ending.cause.node == "api"
+    assert "`POST /save/*`" in record.ending.cause.words
+    first, tried = first_failure(record, signature_of(record)), []
+    shrink(first, tried.append)
+    [(_, call, action, *_)] = tried[0].schedule[0].fault.params["steps"]
+    assert (call, action) == ("api → shop: POST /save/*", "lose")
