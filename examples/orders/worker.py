@@ -57,9 +57,10 @@ def acknowledge(order):
 def relay():
     """Sends each job again until it is acknowledged, because it may fail or get lost."""
     if cache.llen("dramatiq:default") < 50:
+        # In the order of their arrival, all jobs of a backlog would wait for one customer's lock.
         for (order,) in sql(
             "UPDATE outbox SET due = now() + '3 s' WHERE id IN (SELECT id FROM outbox "
-            "WHERE due <= now() ORDER BY due LIMIT 50 FOR UPDATE SKIP LOCKED) RETURNING id"
+            "WHERE due <= now() ORDER BY random() LIMIT 50 FOR UPDATE SKIP LOCKED) RETURNING id"
         ):
             charge.send(order)
 

@@ -1,0 +1,6 @@
+ARG BASE=python:3-slim
+FROM ${BASE}
+WORKDIR /app
+COPY requirements.txt .
+RUN python3 -m pip install -r requirements.txt
+COPY *.py ./

@@ -1,0 +1,24 @@
+x-application: &application
+  build: {context: ., args: {BASE: "${BASE:-python:3-slim}"}}
+  environment: {DB: db, REDIS: redis, PAYMENTS: "payments:9000", DEFECT: "${DEFECT:-}"}
+  depends_on: [db, redis, payments]
+  deploy: {replicas: 2}
+
+services:
+  api:
+    <<: *application
+    command: python3 api.py
+    ports: ["8000"]
+  worker:
+    <<: *application
+    command: python3 worker.py
+  payments:
+    build: {context: ., args: {BASE: "${BASE:-python:3-slim}"}}
+    command: python3 payments.py /data
+    volumes: [/data]
+  db:
+    image: ${POSTGRES_IMAGE:-postgres:17}
+    environment: {POSTGRES_HOST_AUTH_METHOD: trust}
+    volumes: ["./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro"]
+  redis:
+    image: ${REDIS_IMAGE:-redis:7}

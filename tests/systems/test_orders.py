@@ -1,0 +1,96 @@
+"""The example with an API, workers, PostgreSQL and Redis."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.core.findings import BROKEN_RULE
+from harness.runtime.docker.hostbase import libraries
+from harness.store import load_run
+from tests.cli.commands import ROOT, harness_process, need
+from tests.packages import need_file
+
+ORDERS = ROOT / "examples" / "orders"
+DEFECTS = ["commit-then-enqueue", "early-ack", "no-idempotency-key", "stale-cache", "no-fence"]
+SHORT = ("--nemesis", "kill@worker", "--time-limit", "6", "--rate", "30", "--seed", "1")
+
+
+@pytest.fixture(autouse=True)
+def postgresql(monkeypatch) -> Path:
+    need_file("pg_createcluster", "postgresql")
+    need_file("redis-server", "redis-server")
+    folder = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
+    monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}:{folder}", prepend=os.pathsep)
+    return folder.parent
+
+
+def run(out, *options):
+    return harness_process("run", *options, "--out", str(out), cwd=ORDERS, timeout_s=900)
+
+
+@pytest.mark.systems
+def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
+    need("netns")
+    assert len((ORDERS / "orders.py").read_text().splitlines()) < 50
+    done = run(tmp_path, *SHORT)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("defect", ["", *DEFECTS])
+def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None:
+    need("netns")
+    monkeypatch.setenv("DEFECT", defect)
+    options = ("--nemesis", "calls", "--intensity", "brutal", "--time-limit", "120", "--rate", "40")
+    done = run(tmp_path, *options, "--seed", "1")
+    assert done.returncode == bool(defect), done.stdout + done.stderr
+    results = load_run(tmp_path / "latest").results
+    assert {found.kind for result in results for found in result.anomalies} <= {BROKEN_RULE}
+
+
+@pytest.fixture
+def _images(tmp_path, monkeypatch, image, postgresql):
+    """Replaces the registry's images by ones with this machine's programs."""
+    root, redis = tmp_path / "image" / "root", Path(shutil.which("redis-server") or "")
+    programs = [redis, Path("/usr/bin/id"), Path("/usr/bin/dirname"), Path("/usr/bin/locale")]
+    programs += [postgresql / "bin" / name for name in ("initdb", "postgres")]
+    programs += [postgresql / "lib" / name for name in ("plpgsql.so", "dict_snowball.so")]
+    for name in ("pthread.so.0", "dl.so.2", "rt.so.1"):  # Wheels link to them.
+        programs += Path("/lib").glob(f"*/lib{name}")
+    for file in (*programs, *libraries(programs)):
+        (copy := root / file.relative_to("/")).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, copy)
+    for folder in (f"usr/share/postgresql/{postgresql.name}", "usr/share/zoneinfo/Etc"):
+        shutil.copytree(f"/{folder}", root / folder)
+    (root / "docker-entrypoint-initdb.d").mkdir()
+    shutil.copy(ORDERS / "postgresql.sh", root / "docker-entrypoint-initdb.d")
+    pip = [sys.executable, "-m", "pip", "install", "--target", str(root / "packages"), "pip"]
+    subprocess.run([*pip, "-r", ORDERS / "requirements.txt"], check=True)
+    endings = {
+        "BASE": "ENV PYTHONPATH=/packages PIP_BREAK_SYSTEM_PACKAGES=1",
+        "REDIS_IMAGE": f'CMD ["{redis}", "--protected-mode", "no"]',
+        "POSTGRES_IMAGE": f"USER nobody\nENV PATH={postgresql}/bin:/usr/bin:/bin\n"
+        'CMD ["sh", "/docker-entrypoint-initdb.d/postgresql.sh", "/tmp"]',
+    }
+    for name, ending in endings.items():
+        monkeypatch.setenv(name, f"quorum-test-orders:{name}")
+        (root.parent / "Dockerfile").write_text(f"FROM {image}\nCOPY root /\n{ending}\n")
+        subprocess.run(["docker", "build", "-t", os.environ[name], root.parent], check=True)
+    yield
+    subprocess.run(["docker", "rmi", *(os.environ[name] for name in endings)], check=True)
+
+
+@pytest.mark.soak
+@pytest.mark.docker
+@pytest.mark.usefixtures("_images")
+def test_the_compose_file_runs(tmp_path) -> None:
+    done = run(
+        tmp_path / "runs", "--compose", "docker-compose.yml", "--workload", "orders.py", *SHORT
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
