@@ -61,7 +61,8 @@ class ShownOperation:
         # More elements do not fit, and a million take long to show.
         result = item.result[:LABEL] if isinstance(item.result, tuple) else item.result
         words, reads = replace(item, result=result).words(), item.call.value is None
-        if item.outcome is Outcome.OK and isinstance(item.result, tuple):
+        is_data = not item.call.function.eventual
+        if is_data and item.outcome is Outcome.OK and isinstance(item.result, tuple):
             # The result of a snapshot or a batch says more than its request.
             if not reads and (item.call.f in ANSWERED or not item.call.function.result):
                 words = f"{item.call.f} {show(item.result)}"

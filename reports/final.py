@@ -217,7 +217,9 @@ def _picture(example: Counterexample) -> list[str]:
     """
     picture = timeline(example)
     if picture.labelled:
-        return list(picture.lines)
+        last = example.actors[-1]
+        assertion = ["", *_wrapped(last.step)] if last.operation.call.function.eventual else []
+        return [*picture.lines, *assertion]
     steps = sentences(example)
     lines = [*picture.lines, ""] if picture.lines else []
     # The last sentences are the important ones: the violation, and what happened just before it.

@@ -54,7 +54,7 @@ class _Parts(ast.NodeTransformer):
 
     def visit(self, node: ast.AST) -> ast.AST:
         text, node = ast.unparse(node), self.generic_visit(node)
-        is_read = isinstance(getattr(node, "ctx", ast.Load()), ast.Load)
+        is_read = not any(isinstance(child, ast.Store) for child in ast.iter_child_nodes(node))
         if not (is_read and isinstance(node, ast.expr)) or isinstance(node, ast.Starred):
             return node
         return ast.Call(ast.Name("__keep", ast.Load()), [ast.Constant(text), node], [])

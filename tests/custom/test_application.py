@@ -359,6 +359,10 @@ def test_an_eventual_rule_is_stored_for_the_check(tmp_path, server, kind) -> Non
         assert harness("check", "runs/latest", cwd=tmp_path).returncode == 1
     results = load_run(tmp_path / "runs" / "latest").results
     assert [found.key for result in results for found in result.anomalies] == ["k1"]
+    assert "`assert self.members(key) <=" in " ".join(done.stdout.split())
+    assert (
+        "<code>assert self.members(key) &lt;=" in (tmp_path / "runs/latest/report.html").read_text()
+    )
 
 
 TICKETS = """

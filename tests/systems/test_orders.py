@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.findings import BROKEN_RULE
-from harness.runtime.docker.hostbase import libraries
+from harness.runtime.host_python import libraries
 from harness.store import load_run
 from tests.cli.commands import ROOT, harness_process, need
 from tests.packages import need_file

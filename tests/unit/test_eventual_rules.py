@@ -94,7 +94,7 @@ def judged(state, until=None, **members):
         for key in range(12):
             for order in orders(key):
                 journal.complete(journal.invoke(0, "a", place(key, order)), Completion(OK))
-        workload = workload_of(app)(Random(1), Mock(nodes=("a", "b"), concurrency=1))
+        workload: Any = workload_of(app)(Random(1), Mock(nodes=("a", "b"), concurrency=1))
         reads = FinalReads(Mock(), Mock(client=Client), workload, journal, "ab", 5, recovery_s=30)
         runner.run(reads.run())
     history = History(journal.operations[:until])
@@ -142,6 +142,10 @@ def test_a_number_makes_progress_only_towards_its_goal(speed, verdict) -> None:
 @pytest.mark.parametrize("until", [24, 26, -1])
 def test_an_interrupted_run_is_undecided(until) -> None:
     assert judged(SYSTEMS["lost"][0], until).verdict is Verdict.UNKNOWN
+
+
+def test_an_assertion_of_a_helper_is_no_violation() -> None:
+    assert judged(None, settled=lambda self, key, calls: unreachable()).verdict is Verdict.UNKNOWN
 
 
 def test_only_the_concerned_call_is_shown() -> None:

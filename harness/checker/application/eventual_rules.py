@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from typing import Any, cast
 
-from harness.checker.anomalies.results import counted, in_key
+from harness.checker.anomalies.results import capitalized, counted, in_key
 from harness.checker.application.invariants import title
 from harness.checker.application.keys import clearest_first, keys_of, untested, with_steps
 from harness.core.application import EVENTUALLY, MISTAKE, Application, arguments_of
@@ -97,9 +97,8 @@ def _violation(
     failure = Failure(*cast(Any, look.result))
     rule = title(getattr(app.kind, look.call.function.method), "rule")
     values = f", because {failure.values}" if failure.values else ""
-    sentence = (
-        f"Even after {show_ms(waited_ns)}, {rule} did not hold{in_key(look.call.key)}{values}."
-    )
+    waited = f"{in_key(look.call.key)} even after {show_ms(waited_ns)}"
+    sentence = f"{capitalized(rule)} did not hold{waited}{values}."
     step = f"The rule {look.call.function.method} still failed at {failure.assertion}{values}."
     return with_steps(BROKEN_RULE, sentence, _concerned(app, failure, changes), look, step)
 

@@ -5,10 +5,13 @@ from __future__ import annotations
 from itertools import combinations
 
 from harness.analysis.operation_context import named_by
+from harness.checker.application.keys import asked
 from harness.core.causes import Cause
+from harness.core.columns import FOREVER
 from harness.core.findings import BROKEN_INVARIANT, BROKEN_RULE, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.isolation import SERIALIZABLE
 from harness.core.run import RunRecord
+from harness.core.units import show_ms
 from harness.core.verdict import Anomaly
 
 
@@ -19,7 +22,7 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
     must know which calls have written something.
     """
     if anomaly.kind == BROKEN_RULE:
-        return Cause()
+        return _nearest_fault(record, anomaly)
     if anomaly.kind not in (BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE):
         return None
     for it in (it for one in record.results for it in one.anomalies if it.kind == WRONG_ALONE):
@@ -36,3 +39,15 @@ def race(record: RunRecord, anomaly: Anomaly) -> Cause | None:
             "--isolation serializable."
         )
     return Cause(evidence=(*words,))
+
+
+def _nearest_fault(record: RunRecord, anomaly: Anomaly) -> Cause:
+    """The first fault that can have hit the work which the calls of a broken rule had started."""
+    calls = [made for made in named_by(record, anomaly) if made.index != anomaly.culprit]
+    for fault in sorted(record.faults, key=lambda fault: fault.asked_ns) if calls else ():
+        if fault.began_ns is not None and (fault.ended_ns or FOREVER) >= calls[0].start:
+            gap_ns = fault.began_ns - calls[0].start
+            when = f"began {show_ms(gap_ns)} after" if gap_ns > 0 else "was in force during"
+            words = f"{fault.id} ({fault.kind} {fault.words}), which {when} {asked(calls[0])}"
+            return Cause(evidence=(f"The first fault that can have hit this work is {words}.",))
+    return Cause()
