@@ -125,7 +125,9 @@ class EntrySearch:
             if not (problem := problem or await self.trials.change(node)):
                 self._writers[service] = node
                 return
-            self._problems[service.name] = problem.partition("\n")[0]
+            ports = ", ".join(map(str, sorted(await open_ports(self.cluster, node)))) or "no port"
+            words = problem.removeprefix(f"{node}: ").partition("\n")[0]
+            self._problems[service.name] = f"{node} listens on {ports}: {words}"
 
     async def _choose(self) -> list[Service]:
         writers = [service for service in self.services if service in self._writers]

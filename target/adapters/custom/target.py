@@ -298,7 +298,7 @@ class CustomTarget:
 
         async def probe(node: str) -> tuple[bool, str]:
             if self._needs_set_up and not await open_ports(cluster, node):
-                return False, f"{node} has no open port"
+                return False, "set_up_cluster() was not called"
             async with one_at_a_time:
                 if self._needs_set_up and (failed := await self._set_up(cluster, node)):
                     return False, failed
