@@ -19,6 +19,7 @@ class Handler(BaseHTTPRequestHandler):
                 file.writelines(f"{element} " for element in elements)
             body = Path(key).read_bytes()
         self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 

@@ -141,7 +141,7 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
     assert state_of(shop) == before
     output = " ".join(done.stdout.split())
-    assert "not once (it runs another program)" in output
+    assert "once has ended with exit code 0, so it is a job" in output
     assert "copies of ./data ./named ./one.txt" in output
     assert "empty folders for ./huge (more than 1 GiB" in output
     (log,) = (tmp_path / "runs").glob("*/2*/services/once.log")
