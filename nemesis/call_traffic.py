@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from base64 import b64decode
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
@@ -122,7 +123,9 @@ def recent_values(seen: Observations) -> set[str]:
 
 def values_in(catch: Catch, values: set[str]) -> tuple[str, ...]:
     """The values in a connection's last segment that has any, as text or as 32-bit numbers."""
-    for data in map(bytes.fromhex, catch.recent):
+    for segment in map(bytes.fromhex, catch.recent):
+        encoded = re.findall(rb"(?:[A-Za-z0-9+/]{4}){4,}", segment)  # Brokers often carry base64.
+        data = b" ".join([segment, *map(b64decode, encoded)])
         words = {*re.findall(r"[A-Za-z0-9]+", data.decode("latin-1"))}
         for at in range(len(data) - 3):
             words.add(str(int.from_bytes(data[at : at + 4], "big")))
