@@ -124,7 +124,13 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         family, _, aim = parse_fault(name)
         # A shrunk plan may have lost all faults of an aim.
         if (family, aim if record.plan and record.plan.follows else "") not in seen:
-            why = "it fits no service" if aim == EACH else "the load was too short"
+            steps = record.plan.schedule if record.plan else ()
+            is_unfit = any(step.fault.only_if for step in steps if step.fault.kind == family)
+            why = (
+                "no service has traffic, files or clients for it"
+                if is_unfit
+                else "the load was too short"
+            )
             yield f"no {name} fault was injected, because {why}"
     doubts = {
         fault.id: [] if _is_overshadowed(fault, record.faults) else [*_fault_reasons(fault)]

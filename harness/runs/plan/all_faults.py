@@ -32,7 +32,7 @@ def has_cluster(spec: RunSpec, system: System) -> bool:
     return not spec.services or (is_store and any(len(service.nodes) > 2 for service in default))
 
 
-def deserves_advice(name: str, spec: RunSpec, system: System) -> bool:
+def suits_services(name: str, spec: RunSpec, system: System) -> bool:
     """False for the faults of clusters and their operators if the services form no cluster."""
     nemesis = plugins.nemesis(name)
     is_general = NemesisTraits.of(nemesis).least_nodes < 3
@@ -68,7 +68,7 @@ def left_out_notes(spec: RunSpec, system: System) -> Iterator[str]:
     for name in plugins.found("nemeses"):
         if (
             name not in used
-            and deserves_advice(name, spec, system)
+            and suits_services(name, spec, system)
             and (why := why_left_out(name, spec, system))
         ):
             names[why].append(fault_name(name))

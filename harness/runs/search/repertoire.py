@@ -17,7 +17,7 @@ from harness.core.traits import NemesisTraits, WorkloadTraits
 from harness.core.transactions import LIST_APPEND, TRANSACTION_MODELS
 from harness.nemesis.rounds.base import Steering
 from harness.runs.plan import plugins
-from harness.runs.plan.all_faults import deserves_advice, has_cluster, why_left_out
+from harness.runs.plan.all_faults import has_cluster, suits_services, why_left_out
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload
@@ -153,7 +153,7 @@ class Repertoire:
                 nemesis = plugins.nemesis(name)
                 fits = NemesisTraits.of(nemesis).least_nodes <= largest.nodes
                 fits &= not (system.application and isinstance(nemesis, Steering))
-                fits &= deserves_advice(name, self._found, system)
+                fits &= suits_services(name, self._found, system)
                 if fits and system.refusal(name) and (why := why_left_out(name, largest, system)):
                     needs[why].append(fault_name(name))
         for name, need in self._other_workloads():

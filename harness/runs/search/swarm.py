@@ -14,6 +14,7 @@ from harness.core.plan import RunSpec
 from harness.core.protocols import HasHarmlessChoices
 from harness.core.rng import derive
 from harness.core.transactions import TRANSACTION_MODELS
+from harness.runs.plan.all_faults import suits_services
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.search.repertoire import (
@@ -92,6 +93,9 @@ def swarm(spec: RunSpec, system: System, *, nemeses: bool = True) -> RunSpec:
     if derive(spec.seed, "swarm/closed").random() < CLOSED:
         rate, concurrency = 0.0, min(CONCURRENCY)
     share = rng.choice(SHARES)
+    if nemeses and spec.services:
+        unfit = [name for name in spec.optional if not suits_services(name, spec, system)]
+        spec = replace(spec, nemeses=tuple(name for name in spec.nemeses if name not in unfit))
     kept = tuple(name for name in spec.nemeses if rng.random() < share)
     if not kept and spec.nemeses:
         kept = (rng.choice(spec.nemeses),)

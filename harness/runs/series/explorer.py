@@ -19,7 +19,7 @@ from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import ExitCode
 from harness.privacy.public import public, redactor_for
 from harness.runs.plan import plugins
-from harness.runs.plan.all_faults import can_damage, deserves_advice
+from harness.runs.plan.all_faults import can_damage, suits_services
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
@@ -99,7 +99,7 @@ class Explorer:
         done = {parse_fault(names[0]).family for names in tried if names}
         done.update(suite.covered.faults if suite.covered else ())
         faults = [name for name in BUILT_IN if can.chooses_faults and name not in done]
-        faults = [name for name in faults if deserves_advice(name, largest, can.system)]
+        faults = [name for name in faults if suits_services(name, largest, can.system)]
         missed = [fault_name(name) for name in faults if self._is_possible(name, largest)]
         for name, values in {**self._choices(), "workload": can.workloads}.items():
             used = {getattr(spec, name) for spec in (*tested, self.first.spec)}
