@@ -14,7 +14,7 @@ from typing import Any, cast
 from harness.core import aims
 from harness.core.cluster import Cluster, CountsTraffic, Link
 from harness.core.errors import HarnessError
-from harness.core.faults import AIM, VOTERS, FaultSpec
+from harness.core.faults import AIM, VOTERS, FaultSpec, Proof
 from harness.core.observations import Observations
 from harness.core.operators import operator_of
 from harness.core.plan import RunSpec
@@ -119,6 +119,13 @@ class Aiming:
         traffic = {link: count for link, count in context.traffic.items() if {*link} <= {*nodes}}
         context = replace(context, cluster=cluster, target=self._target(cluster), traffic=traffic)
         return context, {AIM: fault.aim, VOTERS: self.voters(sides[0])}
+
+    def unless_idle(self, proof: Proof, context: FaultContext) -> Proof:
+        """The proof of a fault, unless only its own probes may have crossed its link."""
+        # A fault with effects, such as a cut, counts the system's packets itself.
+        if len(context.aim) != 2 or context.effects.spans or self._talk(*context.aim):
+            return proof
+        return Proof(False, "no traffic was seen on this link", proof.figures)
 
     def _target(self, view: Cluster) -> Target:
         """The target for a view. Its clients still know all nodes, but only the view's can lead."""

@@ -258,7 +258,7 @@ class Injector:
                 else:
                     record = await hold(record)
                 self._extra.fault_ending(record)
-                proof = await self._prove(fault, context)
+                proof = self.aiming.unless_idle(await self._prove(fault, context), context)
                 proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
                 record = replace(record, bit=proof)
         finally:

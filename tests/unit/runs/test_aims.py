@@ -109,6 +109,13 @@ def test_leaders_of_shards_take_turns_and_workers_have_none():
     assert (context.cluster.nodes, context.led, data[VOTERS]) == (WORKERS, False, ())
 
 
+def test_probes_do_not_prove_a_fault_of_an_unused_link():
+    aiming = replace(aiming_with(), used={("db", "w2")})
+    for side in (STORE, WORKERS):
+        context = FaultContext(aiming.cluster, aiming.target, "S1", aim=(side, ("db",)))
+        assert aiming.unless_idle(Proof(True, ""), context).holds == (side == WORKERS)
+
+
 def test_majorities_count_within_a_group():
     def cut(one: tuple[str, ...], other: tuple[str, ...]) -> FaultRecord:
         return record_of(EffectSpan(Effect.CUT, (), tuple(across(one, other))), STORE)
