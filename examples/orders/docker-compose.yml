@@ -22,3 +22,5 @@ services:
     volumes: ["./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro"]
   redis:
     image: ${REDIS_IMAGE:-redis:7}
+    # An old snapshot would bring back entries that were deleted from the cache.
+    command: redis-server --protected-mode no --save ""

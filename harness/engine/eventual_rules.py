@@ -33,11 +33,11 @@ class EventualRules:
         self._now = asyncio.get_running_loop().time
         self._began = self._now()
 
-    async def hold(self) -> bool:
+    async def hold(self, longest_quiet_s: float) -> bool:
         """Whether all rules held, and held again at another node after a quiet time."""
         if not await self._settle():
             return False
-        quiet_s = QUIET * self._limit_s
+        quiet_s = min(longest_quiet_s, QUIET * self._limit_s)
         await asyncio.sleep(max(quiet_s / 5, self._began + quiet_s - self._now()))
         self._node = {rule: self._next[node] for rule, node in self._node.items()}
         return await self._settle()

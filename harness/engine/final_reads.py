@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count, groupby
+from math import inf
 
 from harness.analysis.replicas import final_differences
 from harness.core.cluster import Cluster
@@ -60,6 +61,7 @@ class FinalReads:
         lag_s: how long all nodes may return old data. Reads of such data are repeated until then.
         agree_s: for how much of this time reads are also repeated if the nodes differ.
         recovery_s: how long a workload's ``catch_up`` or an application's eventual rules may wait.
+        quiet_s: the longest wait before eventual rules are confirmed.
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         make_client: makes the clients, if the target does not.
         is_stuck: whether the cluster has already used up the time for its recovery.
@@ -80,6 +82,7 @@ class FinalReads:
     lag_s: float = 0.0
     agree_s: float = 0.0
     recovery_s: float = 0.0
+    quiet_s: float = field(default=inf, kw_only=True)
     reuse: bool = False
     make_client: MakeClient | None = None
     is_stuck: bool = False
@@ -116,7 +119,7 @@ class FinalReads:
         self._calls = calls_by_key(app, self.journal.operations)
         rules = [Call(rule.f, key) for key in self._calls for rule in app.rules]
         limit_s = self.recovery_s if rules else 0
-        return await EventualRules(rules, self.nodes, self._continue, limit_s).hold()
+        return await EventualRules(rules, self.nodes, self._continue, limit_s).hold(self.quiet_s)
 
     async def _run(self, steps: Iterable[Step]) -> bool:
         if self.exact:

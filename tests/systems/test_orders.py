@@ -74,9 +74,10 @@ def _images(tmp_path, monkeypatch, image, postgresql):
     subprocess.run([*pip, "-r", ORDERS / "requirements.txt"], check=True)
     endings = {
         "BASE": "ENV PYTHONPATH=/packages PIP_BREAK_SYSTEM_PACKAGES=1",
-        "REDIS_IMAGE": f'CMD ["{redis}", "--protected-mode", "no"]',
+        "REDIS_IMAGE": f"ENV PATH={redis.parent}:/usr/bin:/bin",
         "POSTGRES_IMAGE": f"USER nobody\nENV PATH={postgresql}/bin:/usr/bin:/bin\n"
-        'CMD ["sh", "/docker-entrypoint-initdb.d/postgresql.sh", "/tmp"]',
+        "COPY --chown=65534:65534 Dockerfile /data/\n"
+        'CMD ["sh", "/docker-entrypoint-initdb.d/postgresql.sh", "/data"]',
     }
     for name, ending in endings.items():
         monkeypatch.setenv(name, f"quorum-test-orders:{name}")

@@ -281,6 +281,7 @@ class _Steps:
                 timeout_s=spec.operation_timeout_s,
                 lag_s=self.wait_s if may_lag and self.is_patient and not spec.is_embedded else 0,
                 recovery_s=spec.recovery_timeout_s if self.is_patient else self.wait_s,
+                quiet_s=0,  # Each of thousands of crash states would have to wait.
                 reuse=True,
                 make_client=self.server.run.client,
                 is_stuck=True,
