@@ -39,7 +39,12 @@ def lines(record: RunRecord, *, only_marked: bool = False) -> tuple[str, ...]:
     """
     record = public_record(record)
     wrong = {n for result in record.results for it in result.anomalies for n in it.operations}
-    calls = record.history.operations
+    # A rule is evaluated many times, and only the last one matters.
+    calls = [
+        made
+        for made in record.history.operations
+        if made.index in wrong or not made.call.function.eventual
+    ]
     steps = [(it.start, 1, _operation(it, wrong), it.index in wrong) for it in calls]
     steps += [(_began(fault), 0, _fault(fault), False) for fault in record.faults]
     steps.sort(key=lambda step: step[:2])

@@ -18,7 +18,7 @@ import harness as library
 from harness.checker.causes.likely import likely_cause
 from harness.core import operations
 from harness.core.errors import UsageError
-from harness.core.findings import BROKEN_INVARIANT, UNLIKE_THE_MODEL, WRONG_ALONE
+from harness.core.findings import BROKEN_INVARIANT, BROKEN_RULE, UNLIKE_THE_MODEL, WRONG_ALONE
 from harness.core.operations import Outcome
 from harness.runs.plan import plugins, rehearsal
 from harness.store import load_run
@@ -402,3 +402,32 @@ def test_a_mistake_in_an_eventual_rule_ends_the_run_before_the_load(tmp_path) ->
     record = load_run(tmp_path / "runs" / "latest")
     assert "KeyError: 'seat' (tickets.py, line 18)" in record.ending.sentence
     assert not record.history
+
+
+FILES = """
+import os
+import harness
+
+class Files:
+    def __init__(self, node):
+        self.folder = node.data
+
+    @harness.operation(name=harness.unique)
+    def create(self, key, name):
+        open(f"{self.folder}/{name}", "w").close()
+
+    @harness.eventually
+    def are_kept(self, key, calls):
+        for call in calls.acknowledged("create"):
+            assert call in [{"name": int(name)} for name in os.listdir(self.folder)]
+"""
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+def test_a_rule_of_an_embedded_class_finds_a_missing_sync(tmp_path) -> None:
+    need("netns")
+    (tmp_path / "files.py").write_text(FILES)
+    options = ("--embedded", "files.py", "--nemesis", "crash:every", "--recovery-timeout", "3")
+    done = harness_process("run", "--workload", "files.py", *options, cwd=tmp_path)
+    assert findings(tmp_path) == {BROKEN_RULE}, done.stdout + done.stderr

@@ -17,7 +17,15 @@ from tests.cli.commands import ROOT, harness_process, need
 from tests.packages import need_file
 
 ORDERS = ROOT / "examples" / "orders"
-DEFECTS = ["commit-then-enqueue", "early-ack", "no-idempotency-key", "stale-cache", "no-fence"]
+DEFECTS = {
+    "": "calls",
+    "commit-then-enqueue": "calls:lose@api",
+    "early-ack": "calls:lose@worker",
+    "no-idempotency-key": "calls:lose@worker",
+    "stale-cache": "calls:hold@api",
+    "no-fence": "calls:hold@worker",
+}
+"""Each defect with a fault that shows it."""
 SHORT = ("--nemesis", "kill@worker", "--time-limit", "6", "--rate", "30", "--seed", "1")
 
 
@@ -43,12 +51,12 @@ def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> Non
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("defect", ["", *DEFECTS])
+@pytest.mark.parametrize("defect", DEFECTS)
 def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None:
     need("netns")
     monkeypatch.setenv("DEFECT", defect)
-    options = ("--nemesis", "calls", "--intensity", "brutal", "--time-limit", "120", "--rate", "40")
-    done = run(tmp_path, *options, "--seed", "1")
+    options = ("--nemesis", DEFECTS[defect], "--intensity", "brutal", "--time-limit", "45")
+    done = run(tmp_path, *options, "--rate", "40", "--seed", "1")
     assert done.returncode == bool(defect), done.stdout + done.stderr
     results = load_run(tmp_path / "latest").results
     assert {found.kind for result in results for found in result.anomalies} <= {BROKEN_RULE}

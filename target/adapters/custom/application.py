@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from typing import Any
 
 from harness.core.application import Application, recorded
@@ -13,11 +13,12 @@ from harness.core.eventual import at_once, evaluate
 from harness.target.adapters.custom.client_node import Node
 
 
-def client_class(app: Application, kind: type) -> type:
+def client_class(app: Application, kind: type, *, is_proxy: bool = False) -> type:
     """A class that passes its calls to an object of ``kind``.
 
     It is no subclass, because an operation may have a name with another meaning in a client, such
-    as ``close`` or ``add_member``. The other public methods keep their meaning.
+    as ``close`` or ``add_member``. The other public methods keep their meaning. A proxy leaves
+    the evaluation of eventual rules to its host.
 
     Raises:
         UsageError: ``kind`` lacks an operation.
@@ -32,7 +33,8 @@ def client_class(app: Application, kind: type) -> type:
     others = (it for it in dir(kind) if it not in own and it != "position" and it[0] != "_")
     members = {it: _passed(kind, it) for it in others if inspect.isroutine(getattr(kind, it, None))}
     members |= {f.replace(".", "_"): _operation(kind, name) for name, f in own.items()}
-    members |= {rule.f.replace(".", "_"): _rule(app, kind, rule.name) for rule in app.rules}
+    make_rule = _passed if is_proxy else partial(_rule, app)
+    members |= {rule.f.replace(".", "_"): make_rule(kind, rule.name) for rule in app.rules}
     return type(kind.__name__, (), {**members, "__init__": create, "__module__": kind.__module__})
 
 

@@ -17,6 +17,8 @@ from functools import partial
 from hmac import compare_digest
 from typing import Any, NamedTuple, NoReturn
 
+from harness.core.application import Application, is_application
+from harness.core.eventual import at_once, evaluate
 from harness.core.user_code import is_typo
 from harness.target.adapters.custom.user_client import MISTAKES, is_async, result_of
 from harness.target.adapters.embedded.sql import HostedConnection
@@ -39,6 +41,7 @@ class Host:
     def __init__(self, kind: Any, node: EmbeddedNode, library: Library) -> None:
         self._kind, self._node, self._library = kind, node, library
         self._is_async = is_async(kind)
+        self._app = Application(kind) if is_application(kind) else None
         self._is_shared = getattr(kind, "shared", False) is True
         self._first: Any = None
         self._clients: dict[socket.socket, threading.Thread] = {}
@@ -91,6 +94,13 @@ class Host:
         work = result_of(act if self._is_async else lambda: result)
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
+    def _method(self, client: Any, name: str) -> Any:
+        method = getattr(client, name)
+        if not self._app or all(rule.name != name for rule in self._app.rules):
+            return method
+        rule = partial(evaluate, self._app, method)
+        return rule if inspect.iscoroutinefunction(method) else lambda *args: at_once(rule(*args))
+
     def _serve(self, connected: socket.socket) -> None:
         secret = self._library.secret.encode()
         with _guarded(), closing(Wire(connected)) as wire, ExitStack() as opened, _guarded():
@@ -110,7 +120,7 @@ class Host:
         while True:
             name, args, kwargs = wire.receive()
             try:
-                result = portable(self._call(partial(getattr(client, name), *args, **kwargs)))
+                result = portable(self._call(partial(self._method(client, name), *args, **kwargs)))
             except Exception as error:
                 result = Raised(error)
             is_own = not self._is_shared and hasattr(self._kind, "position")

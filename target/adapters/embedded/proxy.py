@@ -110,7 +110,9 @@ def embedded(options: TargetOptions, caller: type | str, *, is_sql: bool) -> Tar
             raise UsageError("--embedded needs FILE.py, or a command with {data} for its files.")
         return replace(options, host=host, shared_program=_proxy_class(SharedProgram, library))
     proxy = _proxy_class(caller if isinstance(caller, type) else UrlDatabase, library)
-    return replace(options, host=host, client=client_class(app, proxy) if app else proxy)
+    return replace(
+        options, host=host, client=client_class(app, proxy, is_proxy=True) if app else proxy
+    )
 
 
 def _source(kind: type) -> tuple[str, ...]:
