@@ -90,8 +90,10 @@ class EntrySearch:
         async def problem() -> str:
             if len(self._mistakes) == len(self.services):
                 raise self._mistakes[self.services[0]]
-            problems = "; ".join(sorted(self._problems.values()))
-            return "" if self._writers else f"no service answers the client ({problems})"
+            problems = "; ".join(sorted(self._problems.values())) or "its calls hang"
+            return (
+                "" if self._writers else f"no service answers the client (see --entry): {problems}"
+            )
 
         # Each has its own task, because another program may let a call hang.
         tasks = [asyncio.create_task(self._keep_trying(service)) for service in self.services]
@@ -127,7 +129,8 @@ class EntrySearch:
                 return
             ports = ", ".join(map(str, sorted(await open_ports(self.cluster, node)))) or "no port"
             words = problem.removeprefix(f"{node}: ").partition("\n")[0]
-            self._problems[service.name] = f"{node} listens on {ports}: {words}"
+            if node == service.nodes[0]:
+                self._problems[service.name] = f"{node} listens on {ports}: {words}"
 
     async def _choose(self) -> list[Service]:
         writers = [service for service in self.services if service in self._writers]

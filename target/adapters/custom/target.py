@@ -297,7 +297,8 @@ class CustomTarget:
         timeout_s, one_at_a_time = self._options.operation_timeout_s, asyncio.Lock()
 
         async def probe(node: str) -> tuple[bool, str]:
-            if self._needs_set_up and not await open_ports(cluster, node):
+            is_first = any(service.nodes[0] == node for service in self.node_services)
+            if self._needs_set_up and not (is_first and await open_ports(cluster, node)):
                 return False, "set_up_cluster() was not called"
             async with one_at_a_time:
                 if self._needs_set_up and (failed := await self._set_up(cluster, node)):

@@ -13,6 +13,7 @@ from harness.core.operations import Completion, Outcome
 from harness.core.protocols import NodeStatus, TargetOptions
 from harness.reports.words import spec_command
 from harness.runs.plan.options import spec_from
+from harness.runtime.docker.compose_nodes import Services
 from harness.runtime.docker.compose_services import group_services, with_replicas
 from harness.store.roles import roles_from_samples
 from harness.target.adapters.custom import shards
@@ -58,7 +59,7 @@ def test_wrong_tables_are_refused(tables, words):
 
 
 def test_a_compose_file_has_a_group_for_each_cluster_and_each_program():
-    services = {
+    services: Services = {
         **{f"etcd{number}": {"image": "etcd"} for number in (1, 2, 3)},
         **{f"db-{role}": {"image": "postgres"} for role in ("primary", "replica")},
         "api": {"image": "shop", "depends_on": ["worker"]},
