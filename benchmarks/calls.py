@@ -53,7 +53,7 @@ async def main(folder: Path) -> None:
                 await asyncio.sleep(1)
         seen, _ = await network.trap({}, {})
         times = [*map(float, (cluster.home("api") / "log.txt").read_text().split())]
-    print(f"{sum(call.times for call in seen)} calls of {seen[0].point}")
+    print(f"{sum(call.times for call in seen)} calls of {seen[0].call}")
     for name, plain, read in zip(("median", "99 %"), times[:2], times[2:], strict=True):
         print(f"{name}: {plain:.2f} ms → {read:.2f} ms ({read / plain:.1f} times as long)")
 

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from typing import Any
 from urllib.request import urlopen
 
 import msgspec
@@ -83,12 +84,13 @@ def run(folder, action):
         out=folder,
         **options,
     )
+    assert result.folder
     record = load_run(result.folder)
     arrived = (result.folder / "nodes" / "shop" / "log.txt").read_text().split()
     hits = msgspec.convert(record.faults[0].took_effect.figures[HITS], list[Hit])
     caught = (hit for hit in hits if hit.step.round >= 0)
     return record, {
-        hit.step.call.split()[-1].replace("*", *hit.values) in arrived for hit in caught
+        hit.step.call.split()[-1].replace("*", hit.values[0]) in arrived for hit in caught
     }
 
 
@@ -103,7 +105,7 @@ def test_the_cause_names_the_call_and_shrink_tries_it_first(tmp_path):
     assert record.ending.outcome is RunOutcome.BROKEN
     assert record.ending.cause.node == "api"
     assert "`POST /save/*`" in record.ending.cause.words
-    first, tried = first_failure(record, signature_of(record)), []
+    first, tried = first_failure(record, signature_of(record)), list[Any]()
     shrink(first, tried.append)
     [(_, call, action, *_)] = tried[0].schedule[0].fault.params["steps"]
     assert (call, action) == ("api → shop: POST /save/*", "lose")

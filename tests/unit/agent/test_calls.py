@@ -36,7 +36,7 @@ class Wire:
     """One connection from api1 to db."""
 
     def __init__(self):
-        self.calls, self.verdicts, self.sent, self.now_ns = Calls(), [], Counter(), 0
+        self.calls, self.verdicts, self.sent, self.now_ns = Calls(), [], Counter[bool](), 0
         self.obey()
 
     def obey(self, calls=None, resets=False, link=("api1", "db")):
@@ -142,6 +142,6 @@ def test_a_trap_spares_other_links():
 
 @pytest.mark.parametrize(("back", "link"), [(False, ("api1", "db")), (True, ("db", "api1"))])
 def test_messages_without_answers_are_caught(back, link):
-    wire, ends = Wire(), " → ".join(map(SERVICES.get, link))
+    wire, ends = Wire(), " → ".join(SERVICES[node] for node in link)
     wire.obey({f"{ends}: message 1 on port 5432": True}, link=link)
     assert [wire.send(b"x", back) for _ in range(POSITIONS + 1)] == [False] * POSITIONS + [True]
