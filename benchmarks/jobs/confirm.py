@@ -1,7 +1,7 @@
 """Loses one job without the harness: .venv/bin/python confirm.py LIBRARY kill|close|none.
 
 A proxy stands between a worker and its store. When the store hands out the job, the proxy kills the
-worker, which is then started again, or closes that connection. A later job shows that work goes on.
+worker, which is then started again, or closes that connection. A later job must still run.
 """
 
 import os

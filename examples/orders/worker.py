@@ -25,8 +25,8 @@ def charge(order):
     answer = provider.request("POST", "/charges", json=payment, headers=headers)
     if answer.status != 200:
         raise RuntimeError(f"The provider answered {answer.status}.")
-    sql("UPDATE orders SET paid = true WHERE id = %s", order)
     with cache.lock(f"lock:{customer}", timeout=2, sleep=0.02):
+        sql("UPDATE orders SET paid = true WHERE id = %s", order)
         update_total(customer)
         cache.delete(f"total:{customer}")
         if DEFECT != "early-ack":
