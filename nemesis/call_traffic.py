@@ -58,6 +58,13 @@ class Traffic:
         made = self._made[node]
         await self.wait(lambda: self._made[node] > made, limit_s)
 
+    async def makes_calls(self, node: str, seconds: float) -> bool:
+        await self.update()
+        made = self._made[node]
+        await asyncio.sleep(seconds)
+        await self.update()
+        return self._made[node] > made
+
     @asynccontextmanager
     async def catching(
         self,

@@ -20,6 +20,7 @@ from harness.core.cluster import Link
 from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
+from harness.core.tasks import task_group
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.call_traffic import Traffic, quoted, recent_values, values_in
@@ -34,13 +35,13 @@ from harness.nemesis.faults import (
 from harness.nemesis.planner import Draft, Family, Window
 from harness.nemesis.selectors import DOWN, PAUSED
 
-ACTIONS = AFTER, HOLD, LOSE, BEFORE = "kill-after", "hold", "lose", "kill-before"
+ACTIONS = AFTER, HOLD, LOSE, BEFORE, PAUSE = "kill-after", "hold", "lose", "kill-before", "pause"
 KILLS = AFTER, BEFORE
 AIM_S = 0.5
 """How long a round waits for its first call, and then for further ones."""
 PATIENCE_S = 5.0
 """How long it waits for the first call of a restarted node, or for a step that it repeats."""
-FAULT_NS, GAP_NS = 20 * SECOND, 3 * SECOND
+FAULT_NS, GAP_NS = 40 * SECOND, 3 * SECOND
 """The last rounds of a fault fill the gap."""
 HOLDS_MS, LONGEST_HOLD_MS = (3000, 6000, 3000, 12_000), 20_000
 """A point gets these holds in turn, because most expiries cannot be seen."""
@@ -48,6 +49,10 @@ TAKEOVER_MS = 1500
 """The time for another node's work after a lock has expired."""
 AHEAD_S = 0.3
 """A paused node continues this long before its requests, or its threads would repair their harm."""
+LINGER_MS = 9000
+"""A hold grows to this while its node works, because later work would repair a late write."""
+MOST_HOLDS, STAGGER_S = 12, 0.6
+"""Holds overlap, but begin apart. Threads with the same key would repair each other's harm."""
 MOST_NAMED = 4
 
 
@@ -55,7 +60,7 @@ MOST_NAMED = 4
 class CallsFault:
     """Visits the points of all services at once. It repeats ``steps`` if it has some."""
 
-    how: Literal["every", "kill-after", "hold", "lose", "kill-before"]
+    how: Literal["every", "kill-after", "hold", "lose", "kill-before", "pause"]
     seed: int
     steps: tuple[Step, ...] = ()
 
@@ -65,7 +70,7 @@ class CallsFault:
         self.done: list[Hit] = []
         self.besides: list[Hit] = []
         """Where the kills have hit the work of threads that were not caught."""
-        self.rng, self.is_over = Random(self.seed), False
+        self.rng, self.has_caught, self.is_over = Random(self.seed), False, False
 
     async def begin(self, context: FaultContext) -> Resolved:
         """Starts a task for each service. Faults with different aims take turns."""
@@ -92,8 +97,8 @@ class CallsFault:
         known = context.seen.points
 
         def turn(step: Step, *, misses: bool = True) -> tuple[int, int]:
-            # These faults mostly equal one at the change before or after them.
-            is_weak = self.traffic.only_reads[service][step.call] or step.action == BEFORE
+            # These faults mostly equal a hold, or a fault at the change before or after them.
+            is_weak = self.traffic.only_reads[service][step.call] or step.action in (BEFORE, PAUSE)
             visits = known.visits[step.point] + (known.misses[step.point] if misses else 0)
             rarity = self.traffic.occurrences[step.call].bit_length()
             return 2 * visits + 2 if is_weak else visits, rarity
@@ -107,7 +112,11 @@ class CallsFault:
             similar = [step for step in every if step.action in actions]
             similar.sort(key=lambda step: (turn(step, misses=False), step != first))
             due = [step for step in similar if turn(step, misses=False)[0] <= turn(first)[0] + 1]
-            if not await self._round(context, due, due.index(first) + 1, AIM_S):
+            if first.action == HOLD:
+                has_hit = await self._holds(context, [*dict.fromkeys([first, *due])][:MOST_HOLDS])
+            else:
+                has_hit = await self._round(context, due, due.index(first) + 1, AIM_S)
+            if not has_hit:
                 known.misses.update(step.point for step in every if step.call == first.call)
 
     def _steps(self, context: FaultContext, service: str) -> list[Step]:
@@ -116,12 +125,26 @@ class CallsFault:
         steps = (Step(service, call, action) for call, action in product(calls, actions))
         return [step._replace(hold_ms=HOLDS_MS[visits[step.point] % 4]) for step in steps]
 
+    async def _holds(self, context: FaultContext, steps: list[Step]) -> bool:
+        """Holds threads of one node, so that other nodes can take over their work."""
+        node = self.rng.choice(self._nodes_of(steps[0].service))
+        holds = []
+        async with task_group() as group:
+            for step in steps:
+                holds.append(group.create_task(self._round(context, [step], 1, 2 * AIM_S, node)))
+                await asyncio.sleep(STAGGER_S)
+                if self.is_over:
+                    break
+        return holds[0].result()
+
+    def _nodes_of(self, service: str) -> list[str]:
+        return [node for node in self.nodes if self.traffic.service(node) == service]
+
     async def _round(
-        self, context: FaultContext, steps: list[Step], needed: int, limit_s: float
+        self, context: FaultContext, steps: list[Step], needed: int, limit_s: float, only: str = ""
     ) -> bool:
         """Catches one of the first ``needed`` steps, and then others on the same node."""
-        traffic, service = self.traffic, steps[0].service
-        nodes = [node for node in context.cluster.nodes if traffic.service(node) == service]
+        traffic, nodes = self.traffic, [only] if only else self._nodes_of(steps[0].service)
         free = [node for node in nodes if node not in context.held(DOWN) | context.held(PAUSED)]
         by_call = {step.call: step for step in reversed(steps)}
         answers = {call: step.action in (AFTER, LOSE) for call, step in by_call.items()}
@@ -129,8 +152,8 @@ class CallsFault:
         async with traffic.catching(free, answers, first, limit_s, AIM_S) as caught:
             taken = [(by_call[catch.call], catch) for catch, _ in caught]
             if taken:
-                # A pause stops the renewal of locks. But a single node's threads must continue.
-                await self._act(context, taken, may_pause=len(nodes) > 1)
+                self.has_caught = True
+                await self._act(context, taken)
             for catch, trap in caught:  # The kernel would deliver the request of a killed program.
                 trap.resets = by_call[catch.call].action in (BEFORE, LOSE)
         for node in await in_state(context, free, "gone"):  # A lost answer may end a program, too.
@@ -138,19 +161,27 @@ class CallsFault:
             await traffic.await_call(node, PATIENCE_S)
         return bool(taken)
 
-    async def _act(
-        self, context: FaultContext, taken: list[tuple[Step, Catch]], *, may_pause: bool
-    ) -> None:
+    async def _act(self, context: FaultContext, taken: list[tuple[Step, Catch]]) -> None:
         first, node, processes = taken[0][0], taken[0][1].node, context.cluster.processes
         expiries = (catch.lock_ms + TAKEOVER_MS for _, catch in taken)
         hold_ms = max([first.hold_ms, *(ms for ms in expiries if ms <= LONGEST_HOLD_MS)])
+        at_ns, values = context.seen.now(), recent_values(context.seen)
         if first.action in KILLS:
             context.take(DOWN, (node,))
             await processes.kill(node)
-        elif pauses := first.action == HOLD and may_pause:
+        elif first.action == PAUSE:
             context.take(PAUSED, (node,))
             await processes.pause(node)
-        number, at_ns, values = len(self.done), context.seen.now(), recent_values(context.seen)
+            await asyncio.sleep(hold_ms / 1000 - AHEAD_S)
+            await let_go(context, PAUSED, processes.resume, node)
+            await asyncio.sleep(AHEAD_S)
+        elif first.action == HOLD:
+            await asyncio.sleep(hold_ms / 1000)
+            while hold_ms < LINGER_MS and not self.is_over:
+                hold_ms += 1000
+                if not await self.traffic.makes_calls(node, 1):
+                    break
+        number = len(self.done)
         for planned, catch in taken:
             step = planned._replace(hold_ms=hold_ms, round=number)
             self.done.append(self._hit(step, catch, at_ns, values))
@@ -161,11 +192,6 @@ class CallsFault:
                 hit = self._hit(Step(first.service, catch.call, AFTER), catch, at_ns, values)
                 self.besides += [hit] if hit.values else []
                 values -= {*hit.values}
-        if first.action == HOLD:
-            await asyncio.sleep(hold_ms / 1000 - AHEAD_S)
-            if pauses:
-                await let_go(context, PAUSED, processes.resume, node)
-            await asyncio.sleep(AHEAD_S)
 
     def _hit(self, step: Step, catch: Catch, at_ns: int, values: set[str]) -> Hit:
         place = self.traffic.place(step.call, is_answered=step.action == AFTER)
@@ -174,6 +200,7 @@ class CallsFault:
         lost = "the answer to" if catch.is_answer else "its connection at"
         words, kind = {
             HOLD: (f"was held for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
+            PAUSE: (f"was paused for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
             LOSE: (f"lost {lost} {quoted(step.call)}", "loses an answer"),
         }.get(step.action, (f"was killed {place}", "is killed between two calls"))
         words, kind = f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
@@ -181,7 +208,7 @@ class CallsFault:
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for a first hit, and lets each service finish its round."""
-        await self.traffic.wait(lambda: self.done or context.is_late(), PATIENCE_S)
+        await self.traffic.wait(lambda: self.has_caught or context.is_late(), PATIENCE_S)
         self.is_over = True
         ended, _ = await asyncio.wait(self.tasks, timeout=LONGEST_HOLD_MS / 1000)
         for task in ended:
@@ -239,7 +266,8 @@ class Calls(Family):
     variants: Mapping[str, Variant] = {
         "every": Variant("callers are killed, are held, or lose an answer"),
         AFTER: Variant("the caller is killed when its call is answered", by_name=True),
-        HOLD: Variant("the caller and its request are held until locks expire", by_name=True),
+        HOLD: Variant("the request is held until the caller's locks expire", by_name=True),
+        PAUSE: Variant("the caller is also paused, so that it cannot renew them", by_name=True),
         LOSE: Variant("the caller gets a reset instead of the answer", by_name=True),
         BEFORE: Variant("the caller is killed, and its request never arrives", by_name=True),
     }

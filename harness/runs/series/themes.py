@@ -52,8 +52,8 @@ harm, because an eventual rule is undecided while the system makes progress."""
 
 SERVICE_THEMES = (
     Theme("calls", 40, LOSSES),
-    Theme("all", 25, LOSSES),
-    Theme("calls:hold", 30, READS),
+    Theme("calls:hold", 25, READS),
+    Theme("all", 30, LOSSES),
     Theme("calls", 30),
     QUIET,
     Theme("partition@each", 15, LOSSES),
