@@ -85,7 +85,11 @@ class CallsFault:
             self.tasks.append(asyncio.create_task(self._visit(context, service)))
         data: dict[str, Value] = {"how": self.how, "nodes": self.nodes}
         effects = having(self.nodes, Effect.INTERRUPTED)
-        return Resolved(Calls.variants[self.how].words, data, effects=effects)
+        return Resolved(
+            f"of {' '.join(self.nodes)}" if context.aim else "between all nodes",
+            data,
+            effects=effects,
+        )
 
     async def _visit(self, context: FaultContext, service: str) -> None:
         repeated = (step for step in self.steps if step.service == service)

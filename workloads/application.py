@@ -76,6 +76,11 @@ class ApplicationWorkload:
             key.name, rng, self.numbers
         )
 
+    def leave_keys(self) -> None:
+        """Later calls could repair what an eventual rule would notice."""
+        for key in self._keys if self.application.rules else ():
+            key.left = 0
+
     def _is_usable(self, key: Key) -> bool:
         return key.left > 0 and self._open[key.name] < MOST_OPEN
 

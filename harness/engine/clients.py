@@ -49,6 +49,9 @@ NAP_S = 0.5
 
 BURST_EVERY = 16
 
+_GOLDEN = (5**0.5 - 1) / 2
+"""Its multiples spread evenly between 0 and 1."""
+
 GUEST_S = 0.5
 """How long a thread waits for an answer from another node than its own.
 
@@ -98,6 +101,7 @@ class Pace:
             without a rate then pause between calls, so that they do not delay the fault further.
         shift_s: how much later all time slots are.
         in_step: whether all threads have the same slots, so that even fast calls overlap.
+        share: which part of its slots each thread uses.
     """
 
     rate: float
@@ -107,6 +111,7 @@ class Pace:
     shift_s: float = 0.0
     in_step: bool = False
     _made: Counter[int] = field(default_factory=Counter, repr=False)
+    share: float = 1.0
 
     def extra(self, thread: int) -> int:
         """Returns ``burst`` - 1 if the thread makes a burst of calls now, otherwise 0."""
@@ -122,6 +127,8 @@ class Pace:
         period = self.threads / self.rate
         offset = (0 if self.in_step else thread / self.rate) + self.shift_s
         turns = max(0, -int(-(now_s - offset) // period))
+        while self.share < 1 and (turns * _GOLDEN + thread / self.threads) % 1 >= self.share:
+            turns += 1
         return offset + turns * period
 
 

@@ -46,6 +46,7 @@ from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
+from harness.engine.backlog import BacklogWatch
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
 from harness.engine.extra_calls import ExtraCalls, Probes
@@ -466,7 +467,7 @@ async def _load(
     watch: Watch | None,
 ) -> None:
     spec, nodes, workload = run.plan.spec, run.plan.clients, run.workload
-    in_step = WorkloadTraits.of(workload).in_step
+    in_step = (traits := WorkloadTraits.of(workload)).in_step
     pace: Pacing = Pace(spec.rate, spec.concurrency, spec.burst, spec.time_limit_s, in_step=in_step)
     if isinstance(workload, Scripted):
         pace = workload
@@ -510,10 +511,15 @@ async def _load(
         for worker in workers:
             calls = worker.run(spec.time_limit_s, injector.needs_load, load.stop.is_set)
             tasks.append(group.create_task(calls, name=f"client {worker.thread}"))
-        if watch is not None:
-            watching = group.create_task(_stop_on_finding(watch, journal, load), name="watch")
+        watches = [_stop_on_finding(watch, journal, load)] if watch else []
+        if (app := traits.application) and app.rules and spec.rate and isinstance(pace, Pace):
+            client = partial(run.client, cluster)
+            backlog = BacklogWatch(app, journal, client, spec.operation_timeout_s)
+            watches.append(backlog.run(pace, run.plan.called_nodes, traits.leave_keys))
+        if watching := [group.create_task(work, name="watch") for work in watches]:
             await asyncio.wait(tasks)
-            watching.cancel()
+            for task in watching:
+                task.cancel()
 
 
 async def _stop_on_finding(watch: Watch, journal: Journal, load: Load) -> None:

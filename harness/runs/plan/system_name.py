@@ -54,7 +54,9 @@ def _candidates(spec: RunSpec) -> Iterator[str]:
 
 def _of_command(program: str, *arguments: str) -> Iterator[str]:
     if re.match(r"\w+=", program):  # Its value may be a secret, which must not become the name.
-        raise UsageError("--server is not run by a shell. Put `env` before its variables.")
+        raise UsageError(
+            "A server's command is not run by a shell. Put `env` before its variables."
+        )
     # Path.is_file would raise an error for a word that is too long to be a path.
     files = [Path(it) for it in arguments if os.path.isfile(it)]  # noqa: PTH113
     if not _LAUNCHER.fullmatch(Path(program).name):

@@ -123,8 +123,6 @@ class Explorer:
         spec = run.spec
         if not searches_states(spec):
             self._ended[spec.asked_nemeses][run.exit_code] += 1
-        if run.exit_code is ExitCode.UNKNOWN and self._rate_factor < 1:
-            self._rate_factor = max(self._rate_factor / 2, BACKGROUND_RATE / 4)
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
         # A server that gets {data} may write later, for example at its first snapshot.
         if run.diskless and spec.server and "{data}" not in spec.server and not self._is_diskless:

@@ -47,8 +47,7 @@ STATES_SHARE, STATES_SHARE_ALONE = 0.2, 0.5
 """Its share of the time if the system can have one node, and if it cannot have more."""
 
 BACKGROUND_RATE = 1 / 8
-"""A factor for the rates if the system works in the background. A backlog would hide each fault's
-harm, because an eventual rule is undecided while the system makes progress."""
+"""A factor for the rates if the system works in the background. Each call then starts jobs."""
 
 SERVICE_THEMES = (
     Theme("calls", 40, LOSSES),
