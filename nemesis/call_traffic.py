@@ -116,8 +116,8 @@ class Traffic:
 
 
 def quoted(call: str) -> str:
-    """A call in a sentence, without its services."""
-    name, _, committed = call.rpartition(": ")[2].partition(", after ")
+    """A call in a sentence, without its services and marks."""
+    name, _, committed = re.sub(".*: | #..", "", call).partition(", after ")
     return f"the `{name}` of `{committed}`" if committed else f"`{name}`"
 
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 from hashlib import sha1
 from typing import NamedTuple
+from zlib import crc32
 
 MOST_PREPARED = 1000
 
@@ -112,12 +113,18 @@ def _sql(text: str) -> Iterator[Request]:
     for statement in _NOT_CODE.sub(" ", text[:4000]).split(";"):
         word = re.match(r"[\s(]*([A-Za-z]{1,16})", statement)
         if change := _SQL_CHANGE.search(statement):
-            yield Request(change[1].upper(), _table(change[2]))
+            yield Request(change[1].upper(), _table(change[2]) + _mark(statement))
         elif word and not _SQL_SET_UP.fullmatch(verb := word[1].upper()):
             source = _SQL_SOURCE.match(statement)
             name = source[1] or source[2] if source else ""
             # A function may change anything.
             yield Request(verb, _table(name), verb in ("SELECT", "WITH") and "(" not in name)
+
+
+def _mark(statement: str) -> str:
+    """Tells different changes of one table apart, by their words."""
+    words = {*re.findall(r"\b[a-z_]+\b", statement.lower())} - {"null", "true", "false"}
+    return f" #{crc32(' '.join(sorted(words)).encode()) % 256:02x}"
 
 
 def _table(name: str) -> str:

@@ -1,5 +1,6 @@
 """The names of calls, and the traps that catch them."""
 
+import re
 import socket
 import struct
 from collections import Counter
@@ -57,7 +58,7 @@ class Wire:
         for request in requests:
             self.send(request)
             self.send(b"\x0c\0\0\1\0\7\0\0\0", back=True)
-        return [call[2].removeprefix("api → db: ") for call in self.obey()["seen"]]
+        return [re.sub("api → db: | #..", "", call[2]) for call in self.obey()["seen"]]
 
 
 @pytest.mark.parametrize(
@@ -97,6 +98,14 @@ def test_no_length_makes_one_database_look_like_the_other():
         bind = postgresql("B", "", "", padding) + postgresql("S")
         assert Wire().names(postgresql("P", "", "UPDATE a"), bind) == ["UPDATE a"]
         assert Wire().names(mysql(3, f"UPDATE a{padding}".encode())) == ["UPDATE a"]
+
+
+def test_changes_of_a_table_differ_by_their_words_but_not_by_their_values():
+    first, same, other = (
+        Reader().requests(postgresql("Q", f"UPDATE jobs SET {change}"))
+        for change in ("state = 'new', n = 1", "state = 'done', n = NULL", "lease = now()")
+    )
+    assert first == same != other
 
 
 def test_values_without_digits_make_a_limited_number_of_points():
