@@ -28,6 +28,7 @@ class Traffic:
         self.network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
         self.occurrences, self._links, self._numbers = Counter[str](), links, count()
         self._services, self._asking = service_names(context.services), asyncio.Lock()
+        self._due_s = 0.0
         self._traps: dict[str, Trap] = {}
         self._caught: dict[str, Catch] = {}
         self._made, self._pairs = Counter[str](), Counter[tuple[str, str]]()
@@ -38,6 +39,7 @@ class Traffic:
 
     async def update(self) -> None:
         """Sends the traps to the network, and learns of the latest calls."""
+        self._due_s = asyncio.get_running_loop().time() + POLL_S
         async with self._asking:
             latest, self._caught = await self.network.trap(self._services, self._traps)
         for seen in latest:
@@ -49,7 +51,8 @@ class Traffic:
 
     async def wait(self, is_over: Callable[[], object], limit_s: float) -> None:
         async def ask() -> object:
-            await self.update()
+            if asyncio.get_running_loop().time() > self._due_s:  # All waiting rounds share a poll.
+                await self.update()
             return is_over()
 
         await until(ask, limit_s, POLL_S)
@@ -98,7 +101,8 @@ class Traffic:
             await self.update()
             yield [(catch, self._traps[name]) for name, catch in caught.items()]
             for name in reversed(caught):
-                await self.wait(lambda: False, POLL_S)
+                await self.update()
+                await asyncio.sleep(POLL_S)
                 del self._traps[name]
                 await self.update()
         finally:

@@ -263,7 +263,7 @@ class Calls(Family):
 
     name = capability = CALLS
     letter = "CA"
-    colour = "kill"
+    colour = "process"
     injection = CallsFault
     least_nodes = 2
     alone = by_name_on_real_nodes = sees_all_services = True

@@ -127,7 +127,8 @@ class EntrySearch:
             if not (problem := problem or await self.trials.change(node)):
                 self._writers[service] = node
                 return
-            ports = ", ".join(map(str, sorted(await open_ports(self.cluster, node)))) or "no port"
+            ports = ", ".join(map(str, sorted(await open_ports(self.cluster, node))))
+            ports = ports or "no port, or only on 127.0.0.1"
             words = problem.removeprefix(f"{node}: ").partition("\n")[0]
             if node == service.nodes[0]:
                 self._problems[service.name] = f"{node} listens on {ports}: {words}"
