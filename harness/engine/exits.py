@@ -241,8 +241,8 @@ class Exits:
             figures[UNEXPLAINED_EXITS] = doubts[0] + _more(len(doubts))
         if followed := [ended for ended in self.found if ended.follows]:
             figures[REMARK] = (
-                f"{followed[0]}{_more(len(followed))}, after {followed[0].follows} had taken "
-                "another service from it. It was started again, as a supervisor would do."
+                f"{followed[0]}{_more(len(followed))}, after {followed[0].follows} had "
+                "disturbed another service. It was started again, as a supervisor would do."
             )
         crashes = [it for it in self.found if it.kind == CRASH]
         if crashes:

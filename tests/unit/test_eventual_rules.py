@@ -20,6 +20,8 @@ from harness.core.operations import Call, Completion, History, Operation, Outcom
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import freeze, thaw
 from harness.core.verdict import Verdict
+from harness.engine.backlog import BacklogWatch
+from harness.engine.clients import Pace
 from harness.engine.final_reads import FinalReads
 from harness.engine.journal import Journal
 from harness.workloads.application import MOST_FAILURES, workload_of
@@ -238,3 +240,33 @@ def test_a_repetition_may_report_the_effect_of_the_first_attempt(last, verdict) 
     ]
     evidence = Evidence(History(made), application=application(model=Count))
     assert ModelCheck().check(evidence, Limits()).verdict is verdict
+
+
+@pytest.mark.parametrize(("capacity", "least_calls"), [(8, 300), (100, 1480)])
+def test_clients_slow_down_for_a_backlog_but_not_for_a_harmed_key(capacity, least_calls) -> None:
+    app, pace, done_s = application(), Pace(25, 1), {"": 0.0}
+
+    class Client:
+        async def invoke(self, call, _timeout_s):
+            is_harmed = int(call.key) % 3 == 1
+            return Completion(OK, not is_harmed and done_s[call.key] < journal.now() / 1e9)
+
+        async def close(self): ...
+
+    async def load():
+        watch = BacklogWatch(app, journal, Mock(return_value=Client()), 5)
+        watching = asyncio.create_task(watch.run(pace, "a", Mock()))
+        while (due_s := pace.due_s(0, journal.now() / 1e9 + 0.001)) < 60:
+            await asyncio.sleep(due_s - journal.now() / 1e9)
+            call = place(len(journal.operations) // 4, len(journal.operations))
+            journal.complete(journal.invoke(0, "a", call), Completion(OK))
+            done_s[call.key] = max(due_s, *done_s.values()) + 1 / capacity
+        watching.cancel()
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        journal: Any = Journal()
+        origin = runner.get_loop().time()
+        journal.now = lambda: round((runner.get_loop().time() - origin) * 1e9)
+        runner.run(load())
+    assert len(journal.operations) > least_calls
+    assert max(done_s.values()) < 70
