@@ -95,11 +95,11 @@ class Traffic:
                 for call in answers.keys() - {catch.call}:
                     add([catch.node], [call])
                 await self.wait(lambda: self._caught.keys() >= {*own}, more_s)
-            caught = {name: catch for name, catch in self._caught.items() if name in own}
-            for name in {*own} - caught.keys():
+            caught = [name for name in self._caught if name in own]
+            for name in {*own} - {*caught}:
                 del self._traps[name]
             await self.update()
-            yield [(catch, self._traps[name]) for name, catch in caught.items()]
+            yield [(self._caught[name], self._traps[name]) for name in caught]
             for name in reversed(caught):
                 await self.update()
                 await asyncio.sleep(POLL_S)

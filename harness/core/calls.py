@@ -46,7 +46,7 @@ class Catch(NamedTuple):
 
     Attributes:
         lock_ms: the expiry of a lock that the caller has just asked for, or 0.
-        recent: the latest data of the connection, in hexadecimal. It may
+        recent: the latest segments of the call, in hexadecimal. It may
             contain secrets, so it is never stored.
     """
 
@@ -79,7 +79,7 @@ class Hit(NamedTuple):
 
     Attributes:
         kind: the same for all hits with one action in one service.
-        values: the clients' keys and arguments in the call, or else in the one before it.
+        values: the clients' keys and arguments in the call, or in the statement that it commits.
     """
 
     node: str

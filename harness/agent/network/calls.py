@@ -98,7 +98,10 @@ class Calls:
             while traps[name]["resets"] and connection.held[sender]:
                 packet, send = connection.held[sender].pop(0)
                 send(verdict(packet, True, as_reset(packet)))
-        caught = {name: catch for name, (_, _, catch) in self._caught.items()}
+        caught = {
+            name: {**catch, "recent": [part.hex() for part in connection.recent]}
+            for name, (connection, _, catch) in self._caught.items()
+        }
         return {"seen": [[*call, count] for call, count in seen.items()], "caught": caught}
 
     def last_calls(self, node: str) -> dict[str, object]:
@@ -118,9 +121,11 @@ class Calls:
             return False
         connection = self._connection(sender, receiver, opens=opens)
         is_new = 0 < (number - connection.numbers.get(sender, number - 1)) % 2**32 < 2**31
-        if data and is_new and sender not in connection.held:
+        if data and is_new:
             connection.numbers[sender] = number
-            self._read(connection, sender, receiver, data, now_ns)
+            if sender not in connection.held:
+                self._read(connection, sender, receiver, data, now_ns)
+            connection.recent.appendleft(data[:KEPT_BYTES])
         if sender in connection.held:
             connection.held[sender].append((packet, send))
         return sender in connection.held
@@ -144,7 +149,6 @@ class Calls:
         is_answer = bool(connection.pushed) and not is_stream
         node, callee = (receiver[0], sender[0]) if is_answer else (sender[0], receiver[0])
         caller = self._callers[node]
-        connection.recent.appendleft(data[:KEPT_BYTES])
         if is_answer:
             connection.reader.answered(data)
             call, connection.call = connection.call, ""
@@ -164,7 +168,6 @@ class Calls:
                     "call": call,
                     "is_answer": is_answer,
                     "lock_ms": caller.lock_ms if now_ns - caller.locked_ns < LOCKED_NS else 0,
-                    "recent": [part.hex() for part in connection.recent],
                 }
                 self._caught[name] = connection, sender, catch
 
@@ -189,6 +192,8 @@ class Calls:
         name = self._name(link, requests)
         commits = name in ("COMMIT", "EXEC") and connection.name
         call = link + (f"{name}, after {connection.name}" if commits else name)
+        if not commits:  # In a pool, the last call may have been that of another thread.
+            connection.recent.clear()
         only_reads = all(request.only_reads for request in requests)
         previous = caller.call if now_ns - caller.answered_ns < NEXT_NS else ""
         self._seen[node, callee, call, previous, only_reads] += 1

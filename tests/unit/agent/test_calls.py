@@ -143,6 +143,14 @@ def test_an_answer_becomes_a_reset():
     assert wire.verdicts == [verdict(wire.packet, True, as_reset(wire.packet))]
 
 
+def test_a_catch_has_its_own_body_and_not_that_of_the_last_call():
+    wire, calls, head = Wire(), {"api → db: POST /": False}, b"POST / HTTP/1.1"
+    wire.names(head + b"old")
+    wire.obey(calls)
+    assert wire.send(head) and wire.send(b"new")
+    assert wire.obey(calls)["caught"]["t"]["recent"] == [b"new".hex(), head.hex()]
+
+
 def test_a_trap_spares_other_links():
     wire = Wire()
     wire.obey({"api → db: DEL a": False}, link=("api2", "db"))
