@@ -198,17 +198,23 @@ class CallsFault:
                 values -= {*hit.values}
 
     def _hit(self, step: Step, catch: Catch, at_ns: int, values: set[str]) -> Hit:
-        place = self.traffic.place(step.call, is_answered=step.action == AFTER)
-        if step.round < 0:  # This thread was not caught, so it may have made further calls.
-            place = f"after {quoted(step.call)}"
         lost = "the answer to" if catch.is_answer else "its connection at"
         words, kind = {
-            HOLD: (f"was held for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
-            PAUSE: (f"was paused for {step.hold_ms / 1000:g} s {place}", "is held before a call"),
-            LOSE: (f"lost {lost} {quoted(step.call)}", "loses an answer"),
-        }.get(step.action, (f"was killed {place}", "is killed between two calls"))
+            HOLD: (f"was held for {step.hold_ms / 1000:g} s", "is held before a call"),
+            PAUSE: (f"was paused for {step.hold_ms / 1000:g} s", "is held before a call"),
+            LOSE: (f"lost {lost}", "loses an answer"),
+        }.get(step.action, ("was killed", "is killed between two calls"))
         words, kind = f"{catch.node} {words}", f"{step.service or 'a node'} {kind}"
         return Hit(catch.node, at_ns, step, words, kind, values_in(catch, values))
+
+    def _with_place(self, hit: Hit) -> Hit:
+        """Adds the call to the words. Its neighbours are best known at the end of the fault."""
+        step, place = hit.step, quoted(hit.step.call)
+        if step.round < 0:  # This thread was not caught, so it may have made further calls.
+            place = f"after {place}"
+        elif step.action != LOSE:
+            place = self.traffic.place(step.call, is_answered=step.action == AFTER)
+        return hit._replace(words=f"{hit.words} {place}")
 
     async def prove(self, context: FaultContext) -> Proof:
         """Waits for a first hit, and lets each service finish its round."""
@@ -219,14 +225,14 @@ class CallsFault:
             task.result()
         if not self.done:
             return TOO_LATE if context.is_late() else Proof(False, "no call was caught")
-        steps, hits = [hit.step for hit in self.done], self.done
+        steps, hits = [hit.step for hit in self.done], [*map(self._with_place, self.done)]
         points = Counter(step.point for step in steps)
         for service in self.traffic.only_reads:
             points.update({step.point: 0 for step in self._steps(context, service)})
         figures = {POINTS: freeze(dict(points)), POINT_KIND: "call point"}
         figures |= {
             STEPS: freeze(steps),
-            HITS: freeze([*hits, *self.besides]),
+            HITS: freeze([*hits, *map(self._with_place, self.besides)]),
         }
         kinds = [f"{kind} ({times}×)" for kind, times in Counter(hit.kind for hit in hits).items()]
         words = sorted(kinds) if len(hits) > MOST_NAMED else [hit.words for hit in hits]

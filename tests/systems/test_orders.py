@@ -103,3 +103,14 @@ def test_the_compose_file_runs(tmp_path) -> None:
         tmp_path / "runs", "--compose", "docker-compose.yml", "--workload", "orders.py", *SHORT
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.soak
+@pytest.mark.docker
+@pytest.mark.usefixtures("_images")
+def test_calls_are_caught_in_restarted_containers(tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("DEFECT", "no-idempotency-key")
+    system = ("--compose", "docker-compose.yml", "--workload", "orders.py")
+    done = run(tmp_path / "runs", *system, "--nemesis", "calls", "--rate", "25")
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert all(fault.proven for fault in load_run(tmp_path / "runs" / "latest").faults)
