@@ -95,8 +95,8 @@ class Disks(RuleBasedStateMachine):
     @precondition(lambda self: self.model.files)
     @rule(name=NAMES)
     def sync(self, name: str) -> None:
+        self.model.settle()
         if self.there(name, lambda: self.disk.sync(name)):
-            self.model.settle()
             for byte in self.model.files[name]:
                 byte.syncing = True
 
