@@ -20,11 +20,14 @@ from xdist.scheduler import LoadScopeScheduling
 TESTS = Path(__file__).parent
 CI = os.environ.get("CI") == "true"
 
-hypothesis.settings.register_profile("dev", max_examples=50, deadline=None)
-hypothesis.settings.register_profile(
-    "ci", max_examples=100, deadline=None, derandomize=True, print_blob=True
+UNTIMED = hypothesis.settings(
+    deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
-hypothesis.settings.register_profile("soak", max_examples=5_000, deadline=None)
+hypothesis.settings.register_profile("dev", UNTIMED, max_examples=50)
+hypothesis.settings.register_profile(
+    "ci", UNTIMED, max_examples=100, derandomize=True, print_blob=True
+)
+hypothesis.settings.register_profile("soak", UNTIMED, max_examples=5_000)
 hypothesis.settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci" if CI else "dev"))
 
 

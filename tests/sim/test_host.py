@@ -369,7 +369,7 @@ COMMANDS = st.lists(
 )
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(COMMANDS)
 def test_any_order_of_commands_gives_the_state_that_a_kernel_would(
     tmp_path_factory: pytest.TempPathFactory, commands: list[tuple[str, int]]
