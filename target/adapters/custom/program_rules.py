@@ -37,9 +37,13 @@ class ProgramRules(ClientWrapper):
         rule = getattr(
             object.__new__(type("Remote", (self.app.kind,), members)), call.function.method
         )
+
+        def run() -> Any:
+            # After a cancellation, the thread may never start, and could not await a coroutine.
+            return asyncio.run(evaluate(self.app, rule, call.key, thaw(call.value)))
+
         try:
-            evaluation = evaluate(self.app, rule, call.key, thaw(call.value))
-            return Completion(Outcome.OK, await asyncio.to_thread(asyncio.run, evaluation))
+            return Completion(Outcome.OK, await asyncio.to_thread(run))
         except Exception as error:
             return Completion(Outcome.FAIL, error=str(error))
 
