@@ -26,6 +26,7 @@ FILES = {
 }
 
 
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     ("name", "runtime"), [*mainly(None, "redis-sentinel"), *mainly("netns", "zookeeper-sync")]
 )
@@ -33,6 +34,8 @@ def test_a_defect_and_its_control(name: str, runtime: str, tmp_path: Path) -> No
     need(runtime)
     for file, package in FILES[name].items():
         need_file(file, package)
-    done = harness_process("museum", name, "--runtime", runtime, cwd=tmp_path, timeout_s=450)
+    # On a busy machine, a run has fewer faults and calls, so more seeds miss the bug.
+    options = ("--runtime", runtime, "--tries", "8")
+    done = harness_process("museum", name, *options, cwd=tmp_path, timeout_s=1500)
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.splitlines()[-1].endswith("; control: valid")

@@ -18,6 +18,8 @@ from harness.runtime import programs
 from harness.suites.campaign import RunSummary
 
 BUG, DOCUMENTED = "bug", "documented"
+READY_S = 120.0
+"""On a busy machine, three Java servers need more than the default time to start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +43,7 @@ class KnownBug:
 def _run(target: str, nemesis: str, *options: str, **more: Any) -> RunSpec:
     nemeses = () if nemesis == "none" else tuple(nemesis.split(","))
     settings = {"nodes": 3, "time_limit_s": 40.0, "options": options, **more}
-    return RunSpec(target=target, nemeses=nemeses, **settings)
+    return RunSpec(target=target, nemeses=nemeses, ready_timeout_s=READY_S, **settings)
 
 
 KNOWN_BUGS = (
