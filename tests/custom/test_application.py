@@ -25,6 +25,7 @@ from harness.store import load_run
 from harness.workloads.application import ApplicationWorkload
 from tests.cli.commands import ROOT, harness, harness_process, need
 from tests.custom import wallet_server
+from tests.load import rules_wait
 
 HOTEL = ROOT / "examples" / "application" / "hotel.py"
 SERVER = f"{sys.executable} -S {wallet_server.__file__}"
@@ -352,8 +353,8 @@ def test_an_eventual_rule_is_stored_for_the_check(tmp_path, server, kind) -> Non
     if kind == "async":
         edit(file, "def all_is", "async def all_is")
     client = ("--client", f"{SERVER} call 127.0.0.1:{server.server_address[1]}")
-    with patch("harness.checker.application.eventual_rules.STILL", 0):
-        options = (*RUN, "--recovery-timeout", "2", *(client if kind == "program" else ()))
+    with patch("harness.checker.application.eventual_rules.STILL", 0), rules_wait(2):
+        options = (*RUN, *(client if kind == "program" else ()))
         done = harness(*options, cwd=tmp_path)
         assert done.returncode == 1, done.stdout + done.stderr
         assert harness("check", "runs/latest", cwd=tmp_path).returncode == 1

@@ -5,6 +5,7 @@ import select
 import signal
 import subprocess
 import sys
+from collections import Counter
 
 import pytest
 
@@ -20,6 +21,7 @@ from harness.store.load import load_meta
 from tests.cli.commands import need
 from tests.custom import witness_client
 from tests.custom.test_netns_store import SERVER, STORE
+from tests.load import load_until
 
 URL = "postgresql://127.0.0.1/shop"
 
@@ -29,9 +31,16 @@ def witness(name, **more):
     return {"client": client, "runtime": "none", "workload": "unique-ids", **more}
 
 
+def all_threads_have_called(operations):
+    calls = Counter(operation.process % 4 for operation in operations)
+    return all(calls[thread] >= 10 for thread in range(4))
+
+
 def run(out, options):
     usual = {"rate": 0, "time_limit": 0.5, "concurrency": 4, "client_processes": 2, "seed": 1}
-    return run_quietly(prepare(spec_from(usual | options)), out)
+    limits = {"ready_timeout": 120, "operation_timeout": 60}
+    with load_until(all_threads_have_called):
+        return run_quietly(prepare(spec_from(usual | limits | options)), out)
 
 
 @pytest.mark.parametrize("processes", [0, 2])

@@ -1,0 +1,34 @@
+"""Keeps short runs in this process independent of how busy the machine is."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+from unittest.mock import patch
+
+from harness.core.operations import Operation
+from harness.core.units import SECOND
+from harness.engine.eventual_rules import EventualRules
+from harness.engine.injection import Injector
+
+LIMIT_NS = 120 * SECOND
+"""Then the load ends in any case, so that the test's own assertion fails."""
+
+
+def load_until(is_enough: Callable[[Sequence[Operation]], bool]) -> AbstractContextManager[object]:
+    """Continues the load after its time limit, until its calls are enough."""
+    given = Injector.needs_load
+
+    def needs_load(injector: Injector) -> bool:
+        journal = injector.journal
+        return given(injector) or (journal.now() < LIMIT_NS and not is_enough(journal.operations))
+
+    return patch.object(Injector, "needs_load", needs_load)
+
+
+def rules_wait(limit_s: float) -> AbstractContextManager[object]:
+    """Shortens the wait for eventual rules. ``--recovery-timeout`` would also limit restarts."""
+    return patch(
+        "harness.engine.final_reads.EventualRules",
+        lambda rules, nodes, ask, _limit_s: EventualRules(rules, nodes, ask, limit_s),
+    )
