@@ -30,10 +30,16 @@ from harness.runtime.docker import compose
 from tests import audit
 from tests.cli.commands import harness as run_command
 from tests.custom.test_client_network import SCRIPT, Store, get
+from tests.long_lease import lengthen
 
 pytestmark = pytest.mark.docker
 
 PROJECT = "quorum-test-own-stack"
+
+
+@pytest.fixture
+def long_lease(monkeypatch):
+    lengthen(monkeypatch)
 
 
 def docker(*words):
@@ -269,6 +275,7 @@ def send(sender, receiver, address, count=1):
     return int(inside(receiver, counter)) - before
 
 
+@pytest.mark.usefixtures("long_lease")
 @pytest.mark.parametrize("firewall", ["nft", "iptables"])
 def test_faults_apply_to_ipv6(stack, firewall):
     a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
@@ -333,6 +340,7 @@ def test_faults_apply_to_ipv6(stack, firewall):
     assert not left_over(), "although the containers have no logs"
 
 
+@pytest.mark.usefixtures("long_lease")
 def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(stack):
     async def story():
         async with harness.cluster(containers=f"app={PROJECT}", client=Store) as cluster:

@@ -15,7 +15,7 @@ from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.store.node_logs import read_logs
 from tests import audit
-from tests.cli.commands import ROOT, harness_process, start
+from tests.cli.commands import ROOT, SLOW_START, harness_process, start
 
 pytestmark = pytest.mark.docker
 
@@ -48,6 +48,7 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
         *("run", "--compose", str(STORE / "docker-compose.yml"), "--client"),
         *(str(STORE / "client.py"), "--nemesis", "partition:leader", "--time-limit", "12"),
         "--keep-going",  # A stale read could otherwise end the run before the partition.
+        SLOW_START,
         cwd=tmp_path,
     )
     with run:
@@ -75,8 +76,10 @@ def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) ->
     done = harness_process(
         *("run", "--containers", f"com.docker.compose.project={PROJECT}"),
         *("--client", str(STORE / "client.py"), "--nemesis", "kill:all,partition:one,pause:one"),
-        *("--time-limit", "12", "--keep-going", "--seed", "3", "--json"),
+        *("--time-limit", "12", "--keep-going", "--seed", "3", "--json", SLOW_START),
         cwd=tmp_path,
+        timeout_s=540,
+        module="tests.long_lease",
     )
     assert done.returncode == 1, done.stdout + done.stderr
     (faults,) = (tmp_path / "runs").glob("*/2*/faults.jsonl")
