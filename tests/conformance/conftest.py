@@ -39,6 +39,8 @@ SERVER = Path(__file__).with_name("echo_server.py").read_text()
 NODES = ("n1", "n2", "n3")
 PODS = RunSpec(kubernetes=str(Path(__file__).with_name("pods.yaml")), agent_image="lab/python:1")
 T = TypeVar("T")
+WAIT_S = 90.0
+"""The limit of a wait for an event. A starved machine needs many seconds to start a server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +133,7 @@ class World:
             await self.cluster.logs.fetch(node)
         return (self.cluster.home(node) / "log.txt").read_text()
 
-    def run(self, body: Coroutine[Any, Any, T], limit_s: float = 60.0) -> T:
+    def run(self, body: Coroutine[Any, Any, T], limit_s: float = 3 * WAIT_S) -> T:
         """Runs the body of a test with a time limit."""
 
         async def bounded() -> T:
@@ -172,11 +174,14 @@ class World:
         Without arguments, waits for all servers.
         """
         for node in nodes or self.cluster.nodes:
-            await until(functools.partial(self._answers, node))
+            began_s = asyncio.get_running_loop().time()
+            await until(functools.partial(self._answers, node, began_s))
 
-    async def _answers(self, node: str) -> bool:
+    async def _answers(self, node: str, began_s: float) -> bool:
+        # The time limit grows, because a starved server may never answer within a second.
+        timeout_s = 1.0 + asyncio.get_running_loop().time() - began_s
         try:
-            return await self.ask(node, "echo up", 1.0) == "up"
+            return await self.ask(node, "echo up", timeout_s) == "up"
         except OSError:
             return False
 
@@ -203,7 +208,7 @@ class World:
         await self.serving()
 
 
-async def until(reached: Callable[[], Coroutine[Any, Any, bool]], limit_s: float = 15.0) -> None:
+async def until(reached: Callable[[], Coroutine[Any, Any, bool]], limit_s: float = WAIT_S) -> None:
     """Waits until the condition is true. Fails after the limit."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + limit_s

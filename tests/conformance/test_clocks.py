@@ -60,6 +60,12 @@ def test_only_the_processes_of_one_node_are_skewed(world: World) -> None:
     async def shows(node: str, days: int) -> bool:
         return round((int(await world.ask(node, "wall")) - time.time_ns()) / DAY) == days
 
+    async def reports_its_error() -> bool:
+        """A starved tracer lets its lease expire, and then skews the process again."""
+        await clocks.errors("n1")
+        is_skewed = await shows("n1", -1)
+        return is_skewed and getattr(await clocks.errors("n1"), "wall_ns", None) == -DAY
+
     async def body() -> None:
         await clocks.skew_processes("n1", ClockSkew(-DAY))
         try:
@@ -70,9 +76,7 @@ def test_only_the_processes_of_one_node_are_skewed(world: World) -> None:
             await processes.kill("n1")
             await world.heal()
             await until(lambda: shows("n1", -1))
-            await clocks.errors("n1")
-            assert await shows("n1", -1)
-            assert getattr(await clocks.errors("n1"), "wall_ns", None) == -DAY
+            await until(reports_its_error)
         finally:
             assert await clocks.restore_processes("n1")
         assert await shows("n1", 0)

@@ -11,7 +11,7 @@ from contextlib import suppress
 import pytest
 
 from harness.core.cluster import HasResources, Hits, Limit, ResourceControl
-from tests.conformance.conftest import World, until
+from tests.conformance.conftest import WAIT_S, World, until
 
 pytestmark = pytest.mark.kernel
 
@@ -26,12 +26,23 @@ def resources(world: World) -> Iterator[ResourceControl]:
 
 
 def test_processor_time(world: World, resources: ResourceControl) -> None:
+    async def is_slowed() -> bool:
+        """Tries 40 ms of work with 5 ms of processor time in each 100 ms.
+
+        If the host stalls a virtual processor, the kernel counts this time as work, and throttles
+        the server only afterwards. So a single try may be too fast.
+        """
+        for _ in range(5):
+            before = (await resources.hits("n1")).throttled
+            took_ms = int(await world.ask("n1", "spin 40", WAIT_S))
+            if took_ms >= 500 and (await resources.hits("n1")).throttled - before >= 4:
+                return True
+        return False
+
     async def body() -> None:
         free = int(await world.ask("n1", "spin 40"))
         await resources.limit("n1", Limit(cpu=0.05))
-        # 40 ms of work with 5 ms of processor time in each 100 ms.
-        assert int(await world.ask("n1", "spin 40", 30)) >= 500
-        assert (await resources.hits("n1")).throttled >= 4
+        assert await is_slowed()
         assert await resources.hits("n2") == Hits()
         await resources.limit("n1", Limit())
         assert await resources.hits("n1") == Hits()
