@@ -18,6 +18,7 @@ from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.leftovers import dead_runs, remove
 from harness.runtime.netns import NetnsRuntime
 from tests.audit import TOKEN, groups, mounts, on_engine, processes, tables
+from tests.cli.commands import SLOW_START
 
 LOOK_S = 0.01
 
@@ -45,7 +46,7 @@ class Run:
         options = f"run --runtime {self.runtime} --nemesis {self.nemesis} --intensity brutal"
         options += f" --time-limit {self.time_limit_s}"
         options += "" if self.system else f" --nodes {self.nodes}"
-        options += f" --seed {self.seed} --out {self.out}"
+        options += f" --seed {self.seed} --out {self.out} {SLOW_START}"
         # A shell starts background jobs with SIGINT ignored, and child processes inherit this.
         heed_sigint = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"
         main = "import sys; from harness.cli import main; sys.exit(main(sys.argv[1:]))"

@@ -35,6 +35,24 @@ async def close(self, given=Agent.close):
 Agent.close = close
 """
 
+HOLDS_FIRST_FAULT = """
+import asyncio
+import os
+from harness.core.operations import Outcome
+from harness.engine.injection import Injector
+from harness.runs.judge.adequacy import FEW_OK
+async def prove(self, fault, context, given=Injector._prove):
+    if context.id == next(iter(self.records)):
+        since_ns, calls = self.records[context.id].began_ns, self.journal.operations
+        while not os.path.exists({released!r}) or FEW_OK > sum(
+            call.outcome is Outcome.OK and call.start > since_ns for call in calls
+        ):
+            await asyncio.sleep(0.05)
+    return await given(self, fault, context)
+Injector._prove = prove
+"""
+"""The first fault and the load last until a file exists, and until the run is conclusive."""
+
 pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
 
 
@@ -58,8 +76,10 @@ def test_killed_while_it_starts(runtime: str, tmp_path: Path) -> None:
 def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_path: Path) -> None:
     """Removing the leftovers of the killed run does not disturb the other run."""
     need(runtime)
-    dies = Run(runtime, tmp_path / "a", 4)
-    stays = Run(runtime, tmp_path / "b", 5, nemesis="partition:leader", time_limit_s=10.0)
+    released = tmp_path / "released"
+    holds = HOLDS_FIRST_FAULT.format(released=str(released))
+    dies = Run(runtime, tmp_path / "a", 4, prologue=holds)
+    stays = Run(runtime, tmp_path / "b", 5, "partition:leader", time_limit_s=10.0, prologue=holds)
     try:
         for run in (dies, stays):
             run.until(run.under_fault)
@@ -71,6 +91,7 @@ def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_pat
         assert cleaned.returncode == 0, cleaned.stdout + cleaned.stderr
         assert dies.left() == []
         alive = stays.process.poll() is None
+        released.touch()
         output = stays.ended()
     finally:
         for run in (dies, stays):
