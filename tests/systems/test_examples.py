@@ -64,6 +64,7 @@ def test_in_netns_postgresql_passes(tmp_path: Path) -> None:
 
 
 @pytest.mark.netns
+@pytest.mark.timeout(1800)  # On a busy machine, each of its runs can take minutes.
 def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
     # More clients use more keys at once, so that the master that is cut off has one of them.
     more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200 --seed 2 --test-count 8"
