@@ -21,7 +21,6 @@ from harness.core.faults import TOO_LATE, Effect, Proof
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Resolved, Target, Variant
 from harness.core.tasks import task_group
-from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.call_traffic import Traffic, quoted, recent_values, values_in
 from harness.nemesis.faults import (
@@ -32,7 +31,7 @@ from harness.nemesis.faults import (
     not_back,
     stop,
 )
-from harness.nemesis.planner import Draft, Family, Window
+from harness.nemesis.planner import Draft, Family, Window, filling_windows
 from harness.nemesis.selectors import DOWN, PAUSED
 
 ACTIONS = AFTER, HOLD, LOSE, BEFORE, PAUSE = "kill-after", "hold", "lose", "kill-before", "pause"
@@ -41,8 +40,6 @@ AIM_S = 0.5
 """How long a round waits for its first call, and then for further ones."""
 PATIENCE_S = 5.0
 """How long it waits for the first call of a restarted node, or for a step that it repeats."""
-FAULT_NS, GAP_NS = 40 * SECOND, 3 * SECOND
-"""The last rounds of a fault fill the gap."""
 HOLDS_MS, LONGEST_HOLD_MS = (3000, 6000, 3000, 12_000), 20_000
 """A point gets these holds in turn, because most expiries cannot be seen."""
 TAKEOVER_MS = 1500
@@ -288,8 +285,7 @@ class Calls(Family):
     def _windows(self, rng: Random, load_ns: int, intensity: str) -> tuple[Window, ...]:
         """The faults fill the load, because there are many points."""
         super()._windows(rng, load_ns, intensity)  # It refuses a load that is too short.
-        starts = range(SECOND, max(load_ns - 2 * GAP_NS, SECOND + 1), FAULT_NS + GAP_NS)
-        return tuple(Window(at, min(FAULT_NS, max(SECOND, load_ns - GAP_NS - at))) for at in starts)
+        return filling_windows(load_ns)
 
     def draw(self, draft: Draft) -> dict[str, Value]:
         return {"how": draft.variant, "seed": draft.rng.getrandbits(30)}

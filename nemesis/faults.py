@@ -188,6 +188,11 @@ async def in_state(context: FaultContext, nodes: Iterable[str], *states: str) ->
     return [node for node in nodes if await state_of(context, node) in states]
 
 
+async def is_writing(context: FaultContext) -> bool:
+    """Whether a client waits for the answer to a write."""
+    return any(invoked.call.function.changes for invoked in context.seen.open.values())
+
+
 async def serving(context: FaultContext, nodes: Iterable[str]) -> set[str]:
     """Which of the nodes answer a status request.
 

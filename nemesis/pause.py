@@ -13,6 +13,7 @@ from harness.core.clock import here
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import SILENT, Effect, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved, Variant
+from harness.core.threads import THREADS
 from harness.core.units import MILLISECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
@@ -27,6 +28,7 @@ from harness.nemesis.faults import (
 from harness.nemesis.kill import UNDO_LIMIT_S, Kill
 from harness.nemesis.planner import Draft, Story
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
+from harness.nemesis.rounds.threads import ThreadsFault
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
 
 
@@ -102,6 +104,9 @@ class Pause(Kill):
     variants: Mapping[str, Variant] = {
         **WHO,
         "rolling": Variant("one server after the other", by_name=True),
+        THREADS: Variant(
+            "single threads are held at functions, to find races", by_name=True, at_functions=True
+        ),
     }
 
     def draw(self, draft: Draft) -> dict[str, Value]:
@@ -110,6 +115,8 @@ class Pause(Kill):
         With ``rolling``, the servers are paused one by one. The fault's duration is divided equally
         among them. Each server is paused for 30 to 80 % of its part.
         """
+        if draft.variant == THREADS:
+            return {"how": THREADS, "order": draft.order(), "seed": draft.rng.getrandbits(30)}
         if draft.variant != "rolling":
             return super().draw(draft)
         turn_ms = draft.duration_ns // MILLISECOND // len(draft.nodes)
@@ -118,4 +125,6 @@ class Pause(Kill):
         return {"who": "all", "order": order, "gap_ms": turn_ms - pause_ms, "pause_ms": pause_ms}
 
     def fault(self, spec: FaultSpec) -> Fault:
+        if spec.params.get("how") == THREADS:
+            return read(spec, ThreadsFault)
         return read(spec, RollingFault if "pause_ms" in spec.params else PauseFault)

@@ -38,6 +38,7 @@ answers too few requests to show its bugs.
 """
 _UNDO_NS = SECOND
 """How much longer than planned a fault counts as active, because undoing it takes time."""
+_LONG_NS, _GAP_NS = 40 * SECOND, 3 * SECOND
 
 
 class Story(Enum):
@@ -134,6 +135,8 @@ class Family(NemesisTraits):
                 f"{named} needs at least {least} nodes, not {len(nodes)}. Choose another --nemesis."
             )
         times = self._windows(rng, duration_ns, intensity)
+        if variant and self.variants[variant].at_functions:
+            times = filling_windows(duration_ns)
         turns = self.turns(rng, len(times), len(nodes), variant)
         steps = []
         for number, (window, turn) in enumerate(zip(times, turns, strict=True), start=1):
@@ -246,6 +249,12 @@ def windows(rng: random.Random, load_ns: int, intensity: str = "normal") -> tupl
         found.append(Window(whole_ms(at), whole_ms(duration)))
         at += duration + gap
     return tuple(found)
+
+
+def filling_windows(load_ns: int) -> tuple[Window, ...]:
+    """Long faults with short gaps, for a nemesis that has many points to visit."""
+    starts = range(SECOND, max(load_ns - 2 * _GAP_NS, SECOND + 1), _LONG_NS + _GAP_NS)
+    return tuple(Window(at, min(_LONG_NS, max(SECOND, load_ns - _GAP_NS - at))) for at in starts)
 
 
 def fault_time(load_ns: int) -> tuple[int, int]:

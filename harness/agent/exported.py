@@ -122,7 +122,7 @@ class Exported(Agent):
 
     async def _do_spawn(self, node: str, argv: list[str], env: dict[str, str]) -> Answer:
         def start() -> None:
-            skew = self._clock(node).before_exec() if node in self._machines else None
+            skew = self._tracer(node).before_exec() if node in self._machines else None
             self._first[node] = self._containers[node].start(argv, env, self._outputs[node], skew)
 
         # The restart policy may have been faster than this request.

@@ -75,8 +75,8 @@ class Guest(Agent):
 
     def _clean_up(self) -> None:
         """:mod:`harness.agent.guardian` undoes the other faults when no request runs."""
-        for clock in self._clocks.values():
-            clock.close()
+        for tracer in self._tracers.values():
+            tracer.close()
 
     def _service(self, node: str) -> Service:
         return self._services[self._machine(node).node]
@@ -148,7 +148,7 @@ class Guest(Agent):
         if self._links is not None:
             self._links.forget(node)
         self._probes.close(node)
-        self._clock(node).end()
+        self._tracer(node).end()
         os.close(self._machines.pop(node).netns)
 
     def _lock(self, node: str, role: str, netns: int) -> None:
@@ -230,14 +230,14 @@ class Guest(Agent):
         async with self._turns[node]:
             service = self._service(node)
             if isinstance(service, Command):
-                await service.spawn(argv, env, self._clock(node).before_exec())
+                await service.spawn(argv, env, self._tracer(node).before_exec())
             else:
                 await self._record(KILL, node, is_starting=True).start()
             self._journal.record(KILL, node, None)
 
     async def _do_kill(self, node: str) -> None:
         async with self._turns[node]:
-            with self._clock(node).untraced():
+            with self._tracer(node).untraced():
                 await self._ending(node).kill()
 
     async def _do_stop(self, node: str, timeout_s: float) -> Answer:

@@ -19,7 +19,7 @@ from typing import Any
 
 from harness.agent import PROTOCOL, abilities, linux, machines
 from harness.agent.clock import containers
-from harness.agent.clock.clocks import NodeClock
+from harness.agent.clock.clocks import NodeTracer
 from harness.agent.disk import copies, disks, temporary
 from harness.agent.machines import CLIENTS, Behaviour, Link, Machine
 from harness.agent.network import rules
@@ -75,7 +75,7 @@ class Agent:
         self._clients: ClientNetwork | None = None
         self._disks: disks.Disks | None = None
         self._limits: limits.Limits | None = None
-        self._clocks: dict[str, NodeClock] = {}
+        self._tracers: dict[str, NodeTracer] = {}
         self._peers: dict[str, Sequence[str]] = {}
         """The nodes of other agents → their addresses."""
         self._renewing: asyncio.Task[None] | None = None
@@ -138,8 +138,8 @@ class Agent:
             # This process is the init of its namespaces, so the kernel cleans up when it ends.
             # os._exit ends it at once, without the interpreter's own cleanup.
             os._exit(0)
-        for clock in self._clocks.values():
-            clock.close()
+        for tracer in self._tracers.values():
+            tracer.close()
         own = [machine for machine in self._machines.values() if not machine.external]
         for machine in own:
             processes.send(machines.server_processes(machine), signal.SIGKILL)
@@ -179,10 +179,10 @@ class Agent:
     def _server(self, node: str) -> processes.Find:
         return partial(machines.server_processes, self._machine(node))
 
-    def _clock(self, node: str) -> NodeClock:
+    def _tracer(self, node: str) -> NodeTracer:
         self._machine(node)
-        new = NodeClock(lambda: machines.server_processes(self._machine(node)))
-        return self._clocks.setdefault(node, new)
+        new = NodeTracer(lambda: machines.server_processes(self._machine(node)))
+        return self._tracers.setdefault(node, new)
 
     # -- the cluster -----------------------------------------------------------------------------
 
@@ -232,7 +232,7 @@ class Agent:
         """
         netns = linux.open_netns(server)
         self._add(Machine(node, address, netns, NO_HOME, external=True, besides=tuple(besides)))
-        self._clock(node).find = containers.processes_of(server)
+        self._tracer(node).find = containers.processes_of(server)
 
     def _add(self, machine: Machine) -> None:
         """Adds a node, or replaces one that has got a new network namespace."""
@@ -416,7 +416,7 @@ class Agent:
         """
         if self._bridge is not None:
             env = {**temporary.variables(self._machine(node).node), **env}
-        skew = self._clock(node).before_exec()
+        skew = self._tracer(node).before_exec()
         if env.get(forks.VARIABLE) == "1" and node in self._first and skew is None:
             if node not in self._fork_servers:
                 self._fork_servers[node] = forks.ForkServer(self._machine(node), argv, env)
@@ -484,18 +484,30 @@ class Agent:
 
     def _do_skew(self, node: str, **skew: float) -> None:
         """Skews the clocks of the node's present and future processes."""
-        self._clock(node).begin(skew)
+        self._tracer(node).begin(skew)
 
     def _do_unskew(self, node: str) -> Answer:
         """Ends the skew, and returns the number of restored ``processes``."""
-        return {"processes": self._clock(node).end()}
+        return {"processes": self._tracer(node).end()}
 
     def _do_clock_errors(self, node: str) -> Answer:
         """Returns ``wall_ns``, ``monotonic_ns`` and ``age_ns``.
 
         The server must have read a clock since the previous request.
         """
-        return self._clock(node).reading()
+        return self._tracer(node).reading()
+
+    def _do_hold_threads(self, node: str, order: dict[str, Any]) -> None:
+        """Holds threads of the node's present and future processes."""
+        self._tracer(node).begin_holds(order)
+
+    def _do_held_threads(self, node: str, share: float, fatal: dict[str, int]) -> Answer:
+        """Returns the ``holds`` and the ``functions`` since the previous request."""
+        return self._tracer(node).report_holds(share, fatal)
+
+    def _do_release_threads(self, node: str, freezes: bool) -> Answer:
+        """Ends the holds, and returns the number of restored ``processes``."""
+        return {"processes": self._tracer(node).end_holds(freezes=freezes)}
 
     def _do_copy(self, source: str | None, to: str, moves: dict[str, str], written: bool) -> Answer:
         """Copies a bind mount with its owners.

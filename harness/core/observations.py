@@ -79,18 +79,19 @@ class Observations:
     def acknowledged(self, nodes: Collection[str], since_ns: int) -> Iterator[Operation]:
         """The writes that began after ``since_ns`` and that the nodes answered, the last first."""
         nodes = self.called_for(nodes)
-        return (call for call in self._answers(since_ns) if is_acknowledged(call, nodes, since_ns))
+        return (call for call in self.answers(since_ns) if is_acknowledged(call, nodes, since_ns))
 
     def has_answered(self, node: str, since_ns: int) -> bool:
         """Whether a call at a node got its answer after ``since_ns``."""
-        answers = self._answers(since_ns)
+        answers = self.answers(since_ns)
         return any(answer.node == node and not answer.call.function.local for answer in answers)
 
     def has_changed(self, since_ns: int) -> bool:
         """Whether any write got its answer after ``since_ns``, even one that began earlier."""
-        return any(answer.call.function.changes for answer in self._answers(since_ns))
+        return any(answer.call.function.changes for answer in self.answers(since_ns))
 
-    def _answers(self, since_ns: int) -> Iterator[Operation]:
+    def answers(self, since_ns: int) -> Iterator[Operation]:
+        """The calls that got an answer after ``since_ns``, the last first."""
         recent = takewhile(
             lambda call: (call.end or since_ns) >= since_ns, reversed(self.operations)
         )

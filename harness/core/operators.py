@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
-from typing import Protocol, runtime_checkable
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from typing import Any, Protocol, TypeAlias, runtime_checkable
 
-from harness.core.cluster import ServerSpec
+from harness.core.cluster import Cluster, ServerSpec
 from harness.core.errors import NodeFailure
 from harness.core.protocols import (
     HasCompaction,
@@ -44,6 +46,30 @@ class OutcomeUnknown(NodeFailure):
 def operator_of(target: object) -> Operator | None:
     """The operator of a target. None if the target implements the protocols itself."""
     return TargetTraits.of(target).operator_actions
+
+
+def actions_of(
+    target: object, cluster: Cluster
+) -> dict[str, Callable[[str, float], Awaitable[object]]]:
+    """``compact()`` and the user's own actions, by name. Each takes a node and a time limit."""
+    actions: dict[str, Callable[[str, float], Awaitable[object]]] = {}
+    if isinstance(target, HasCompaction):
+        actions[COMPACT] = partial(target.compact, cluster)
+    if operator := operator_of(target):
+        actions |= {name: partial(operator.act, cluster, name) for name in operator.named}
+    return actions
+
+
+Ask: TypeAlias = Callable[[str, str | None], Awaitable[Any]]
+"""Calls an action, given its name and the node that it is about. It may raise anything."""
+
+
+@runtime_checkable
+class RepeatsActions(Protocol):
+    """An operator whose clients take much longer to open than an action takes."""
+
+    def opened(self, cluster: Cluster, at: str) -> AbstractAsyncContextManager[Ask]:
+        """One client for several actions at the node ``at``."""
 
 
 def lacking(target: object, protocol: type) -> str | None:

@@ -18,6 +18,7 @@ from harness.core.operations import Call, Completion, Function, Operation
 from harness.core.protocols import Containers, Target
 from harness.core.services import Service
 from harness.core.settings import Settings
+from harness.core.threads import ThreadControl
 
 
 class _Traits:
@@ -147,6 +148,8 @@ class ClusterTraits(_Traits):
 
     watches: Callable[[], Iterable[Coroutine[Any, Any, None]]] | None = None
     """Gives coroutines that never return. One raises EnvironmentFailure when control is lost."""
+    threads: ThreadControl | None = None
+    """Holds threads of the servers, if the runtime has the capability ``threads``."""
 
     def end_set_up(self) -> None:
         """Is called when the services are ready. From then on, the nodes stay the same."""

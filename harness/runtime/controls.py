@@ -38,9 +38,11 @@ from harness.core.cluster import (
 from harness.core.errors import EnvironmentFailure
 from harness.core.operators import COMMAND, extended
 from harness.core.process_clocks import PROCESS_CLOCKS, ClockErrors
+from harness.core.threads import THREADS, ThreadControl
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.detours import Paths
 from harness.runtime.disks import Disks
+from harness.runtime.threads import Threads
 from harness.runtime.transport import ANSWER_S, Agent, Requests
 
 SHAPING = frozenset(("slow", "loss", "rate", "duplicate", "reorder", "corrupt", "late", "answers"))
@@ -459,6 +461,7 @@ class BaseCluster:
 
     request: Provision
     clocks: ClockControl = field(default_factory=UnchangeableClocks, kw_only=True)
+    threads: ThreadControl | None = field(default=None, kw_only=True)
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -496,6 +499,7 @@ class AgentCluster(BaseCluster):
 
     def __post_init__(self) -> None:
         self.clocks, self.disks = Clocks(self.agent), Disks(self.agent)
+        self.threads = Threads(self.agent)
 
 
 def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str | None:
@@ -513,7 +517,7 @@ def why_unavailable(capability: str, abilities: Mapping[str, str | None]) -> str
             tools = ("nfqueue",)
         case "cpu" | "memory":
             tools = ("limits",)
-        case _ if capability == PROCESS_CLOCKS:
+        case _ if capability in (PROCESS_CLOCKS, THREADS):  # They share the tracer.
             tools = ("clocks",)
         case "files":
             tools = ("prlimit",)

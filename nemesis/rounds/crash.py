@@ -18,24 +18,24 @@ from typing import NamedTuple, cast
 from harness.core.cluster import SeesConnections
 from harness.core.cluster.disks import Aim, AimsAtPoints
 from harness.core.faults import TOO_LATE, Proof
-from harness.core.operators import ACTION_S, COMPACT, operator_of
+from harness.core.operators import ACTION_S, actions_of
 from harness.core.points import DURING, POINTS, STEPS
-from harness.core.protocols import FaultContext, HasCompaction, Variant
+from harness.core.protocols import Fault, FaultContext, Variant
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES
 from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.disk import EFFECT_LIMIT_S, disks_of
-from harness.nemesis.faults import REFUSED, state_of, stop, until
+from harness.nemesis.faults import REFUSED, is_writing, state_of, stop, until
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.rounds.pace import LONGEST_S, patience_s
 from harness.nemesis.rounds.random_crash import RandomCrashFault, stalls_of
+from harness.nemesis.rounds.threads import KILL, POWER, FunctionCrashFault
 from harness.nemesis.selectors import DOWN
 
 LOAD, RECOVERY, SHUTDOWN = "", "the recovery", "the shutdown"
 END = "the end of "
 """With an action or the shutdown, the name of the point just after it."""
-KILL, POWER = "SIGKILL", "power loss"
 POLL_S = 0.03
 STOP_S = 5.0
 
@@ -120,12 +120,8 @@ class _Visitor:
         self.known, self.round_s = context.seen.points, fault.round_ms / 1000
         self.holder = replace(context, id=f"{context.id}.{node}")
         """Holds back clients, independently of the other servers' steps."""
-        self.actions: dict[str, Callable[[str, float], Awaitable[object]]] = {}
-        if isinstance(context.target, HasCompaction):
-            self.actions[f"{COMPACT}()"] = partial(context.target.compact, context.cluster)
-        if operator := operator_of(context.target):
-            for name in operator.named:
-                self.actions[f"{name}()"] = partial(operator.act, context.cluster, name)
+        actions = actions_of(context.target, context.cluster)
+        self.actions = {f"{name}()": action for name, action in actions.items()}
         self.repeats, self.has_port = bool(fault.steps), False
         self.idle = Step(node, LOAD)
         """Fills the time after the repeated steps, and is not recorded."""
@@ -242,7 +238,7 @@ class _Visitor:
         context, node, aim, end = self.context, self.node, self._aim(step), END + step.activity
         # Later writes would often sync what the activity has left unsynced.
         self.holder.take(NO_WRITES, self.fault.order)
-        await until(self._is_writing, self.round_s / 2, POLL_S, none=True)
+        await until(partial(is_writing, context), self.round_s / 2, POLL_S, none=True)
         if (point := await self._watch(aim, 0)) or not await self._is_free():
             return point
 
@@ -269,9 +265,6 @@ class _Visitor:
         if step.activity == SHUTDOWN or (step.point == end and await self._is_free()):
             return end
         return await self._watch(aim, self.round_s / 2)  # The work may continue in the background.
-
-    async def _is_writing(self) -> bool:
-        return any(invoked.call.function.changes for invoked in self.context.seen.open.values())
 
     async def _is_free(self) -> bool:
         state = await state_of(self.context, self.node)
@@ -327,12 +320,18 @@ class Crash(Family):
     capability = colour = "disk"
     letter = "G"
     injection = CrashFault
+    others: Mapping[str, type[Fault]] = {"function": FunctionCrashFault}
     weight = 6
     variants: Mapping[str, Variant] = {
         "mixed": Variant("servers are killed or lose their power", every_second=True),
         "kill": Variant("servers are killed between two file operations"),
         "power": Variant("servers lose their power between two file operations"),
         "every": Variant("every crash point, and with one node every crash state", by_name=True),
+        "function": Variant(
+            "servers crash at a function, or while a thread is held there",
+            by_name=True,
+            at_functions=True,
+        ),
     }
 
     def draw(self, draft: Draft) -> dict[str, Value]:

@@ -1,4 +1,4 @@
-"""The agent's side of clock skew: starts the tracers, and shows them the processes of the nodes."""
+"""The agent's side of the tracers: starts them, and shows them the processes of the nodes."""
 
 from __future__ import annotations
 
@@ -24,15 +24,21 @@ _DOWN_S, _RUNNING_S = 0.005, 0.5
 """The time between two searches for new processes. The tracer finds children without a search."""
 _POLLS = 20
 """How often the agent checks between two searches whether the server has ended."""
+_TASK = "traces the server"
+_DIED = f"the helper that {_TASK} has died"
 
 
-class NodeClock:
-    """The clocks of one node. Methods raise ToolFailed if the tracer has died."""
+class NodeTracer:
+    """Skews the clocks of one node, and holds its threads.
+
+    Methods raise ToolFailed if the tracer has died.
+    """
 
     def __init__(self, find: Find) -> None:
         self.find = find
         self._tracer: Helper | None = None
         self._skew: dict[str, Any] | None = None
+        self._has_holds = False
         self._following: asyncio.Task[None] | None = None
 
     def begin(self, skew: Mapping[str, Any]) -> None:
@@ -42,30 +48,64 @@ class NodeClock:
             Refused: a process cannot be skewed. Then none is.
         """
         self.end()
-        if self._tracer is None:
-            _check_kernel()
-            self._tracer = _start_tracer()
-            machines.TRACERS.append(self._is_paused)
+        self._start()
         wanted = {"since": time.monotonic_ns(), **skew}
         try:
             Skew(**wanted)
         except ValueError as error:
             raise Refused(str(error)) from None
         self._ask("begin", wanted)
-        self._skew, found = wanted, self.find()
-        if refusals := self._ask("attach", [it.pid for it in found]):
-            self.end()
-            raise Refused(refusals[0])
-        self._following = asyncio.create_task(self._follow(found))
+        self._skew = wanted
+        self._attach(self.end)
 
     def end(self) -> int:
         """Ends the skew. Returns the number of processes that read the kernel's clocks again."""
-        if self._following is not None:
+        was_skewed, self._skew = self._skew is not None, None
+        return self._ended(was_skewed, "a process still has wrong clocks", "end")
+
+    def begin_holds(self, order: Mapping[str, Any]) -> None:
+        """Holds threads of the node's present and future processes.
+
+        Raises:
+            Refused: a process cannot be traced. Then none has breakpoints.
+        """
+        self._start()
+        self._ask("begin_holds", order)
+        self._has_holds = True
+        self._attach(self.end_holds)
+
+    def report_holds(self, share: float, fatal: Mapping[str, int]) -> dict[str, Any]:
+        """See :meth:`harness.agent.threads.holds.Holds.report`."""
+        if (news := self._ask("report_holds", share, fatal)) is None:
+            raise ToolFailed(_DIED)  # A clock fault has started another one.
+        return dict(news)
+
+    def end_holds(self, *, freezes: bool = False) -> int:
+        """Returns the number of processes whose code equals their files again."""
+        had_holds, self._has_holds = self._has_holds, False
+        return self._ended(had_holds, "a process still has a breakpoint", "end_holds", freezes)
+
+    def _start(self) -> None:
+        if self._tracer is None:
+            _check_kernel()
+            self._tracer = _start_tracer()
+            machines.TRACERS.append(self._is_paused)
+
+    def _attach(self, undo: Callable[[], object]) -> None:
+        found = self.find()
+        if refusals := self._ask("attach", [process.pid for process in found]):
+            undo()
+            raise Refused(refusals[0])
+        if self._following is None or self._following.done():
+            self._following = asyncio.create_task(self._follow(found))
+
+    def _ended(self, was_active: bool, trouble: str, *request: object) -> int:
+        if self._following is not None and not (self._skew or self._has_holds):
             self._following.cancel()
-        was_skewed, self._skew, self._following = self._skew is not None, None, None
-        are_right = self._ask("end") if was_skewed else []
+            self._following = None
+        are_right = self._ask(*request) if was_active else []
         if not all(are_right):
-            raise ToolFailed("the clock functions of a process are still redirected")
+            raise ToolFailed(trouble)
         return len(are_right)
 
     def reading(self) -> dict[str, int]:
@@ -101,7 +141,7 @@ class NodeClock:
                     self._ask("begin", self._skew)
 
     def close(self) -> None:
-        """Waits until the tracer has ended the skew, and has exited."""
+        """Waits until the tracer has ended its faults, and has exited."""
         if self._tracer is not None:
             machines.TRACERS.remove(self._is_paused)
             self._tracer.close()
@@ -122,12 +162,12 @@ class NodeClock:
 
     def _is_paused(self, pid: int) -> bool:
         with suppress(ToolFailed):
-            return self._skew is not None and bool(self._ask("is_paused", pid))
+            return bool(self._skew or self._has_holds) and bool(self._ask("is_paused", pid))
         return False
 
     def _ask(self, *request: object) -> Any:
         if self._tracer is None:
-            raise ToolFailed("the helper that skews clocks has died")
+            raise ToolFailed(_DIED)
         try:
             return self._tracer.ask(request)
         except ToolFailed:
@@ -136,7 +176,7 @@ class NodeClock:
 
 
 def _start_tracer() -> Helper:
-    return Helper("clock.tracer", "skews clocks", ())
+    return Helper("clock.tracer", _TASK, ())
 
 
 def _check_kernel() -> None:

@@ -8,8 +8,9 @@ import struct
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-DETACH, SYSCALL, INTERRUPT, LISTEN = 17, 24, 0x4207, 0x4208
+CONTINUE, DETACH, SYSCALL, INTERRUPT, LISTEN = 7, 17, 24, 0x4207, 0x4208
 _POKEUSER, _GETREGS, _GETEVENTMSG, _SEIZE, _GET_SYSCALL_INFO = 6, 12, 0x4201, 0x4206, 0x420E
+_SETOPTIONS, _GETSIGINFO, _EXITKILL, _SI_KERNEL, _TKILL = 0x4200, 0x4202, 0x100000, 0x80, 200
 _OPTIONS = 0x1F  # TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE and TRACEEXEC
 EVENT_EXEC, EVENT_STOP = 4, 128
 IN_SYSCALL = 0x85
@@ -20,6 +21,7 @@ ALL_THREADS = 0x40000000
 
 RESULT, NUMBER, ARGUMENTS = 10, 15, (14, 13, 12, 7, 9, 8)
 """Positions of the registers of a system call in ``user_regs_struct``."""
+INSTRUCTION = 16
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _ptrace = _libc.ptrace
@@ -39,6 +41,29 @@ def request(kind: int, thread: int, data: int = 0, address: int = 0) -> None:
 def seize(thread: int) -> None:
     """Begins to trace a thread, and the threads and processes that it starts."""
     request(_SEIZE, thread, _OPTIONS)
+
+
+def end_with_tracer(thread: int, *, ends: bool) -> None:
+    """Sets whether the kernel kills a stopped thread's process when its tracer dies."""
+    request(_SETOPTIONS, thread, _OPTIONS | (_EXITKILL if ends else 0))
+
+
+def breakpoint_of(thread: int) -> int | None:
+    """The address of the ``int3`` that caused a SIGTRAP. None if it had another cause."""
+    request(_GETSIGINFO, thread, _BUFFER)
+    is_trap = struct.unpack_from("<8xi", _buffer)[0] == _SI_KERNEL
+    return registers(thread)[INSTRUCTION] - 1 if is_trap else None
+
+
+def is_pending(thread: int, number: int) -> bool:
+    """Whether a thread will take this signal when it continues."""
+    waiting = int(status(thread, "SigPnd"), 16) & ~int(status(thread, "SigBlk"), 16)
+    return bool(waiting >> (number - 1) & 1)
+
+
+def send(thread: int, number: int) -> None:
+    """Sends a signal to one thread."""
+    _libc.syscall(_TKILL, thread, number)
 
 
 def system_call(thread: int) -> tuple[int, ...]:

@@ -1,7 +1,10 @@
-"""The helper process that traces the processes of one node while their clocks are skewed.
+"""The helper process that traces a node's processes for clock skew and for holds of threads.
 
-It patches each new program before its first instruction, and converts deadlines. It ends the skew
-when the agent ends in any way. If it is killed itself, the lease of the patch runs out.
+A thread can have only one tracer, so both faults share it. It ends them when the agent ends in any
+way. For a skew, it patches each new program before its first instruction, and converts deadlines.
+
+If the tracer is killed itself, the lease of the patch runs out. A breakpoint has no lease, and
+would crash its server at some later time. So the kernel kills all processes that may have one.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ import signal
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +26,15 @@ from harness.agent.clock import calls, ptrace, stub
 from harness.agent.clock.process import Process
 from harness.agent.clock.rules import SECOND, Skew
 from harness.agent.clock.vdso import Patch
+from harness.agent.threads.breakpoints import Breakpoints
+from harness.agent.threads.holds import Holds
 from harness.agent.tools import Refused
 
 LEASE_NS = 4 * SECOND
 _RENEW_NS = SECOND // 2
 _WAIT_S, _POLL_S = 1.0, 0.0002
+_LOOKS_NS = tuple(SECOND // 100 << doubled for doubled in range(6))
+"""When a new program is searched for the libraries that it has loaded. Later, the agent asks."""
 _HANDLER_TRIES = 20
 """After this number of looks, the signal frame of a waiting thread is taken for an old one."""
 _SIGRETURN = 15
@@ -41,7 +49,8 @@ _SIGNALS = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 class Tracer:
     """Traces processes. Its public methods are the requests of the agent."""
 
-    def __init__(self) -> None:
+    def __init__(self, timers: helper.Timers) -> None:
+        self._timers = timers
         self._patch = Patch.of_this_kernel()
         self._skew: Skew | None = None
         self._until = 0
@@ -51,6 +60,10 @@ class Tracer:
         self._at_exit: dict[int, calls.AtExit] = {}
         self._paused: set[int] = set()
         self._reading: tuple[int, int, int] | None = None
+        self._holds: Holds | None = None
+        self._breakpoints = Breakpoints()
+        self._ends_with_tracer: dict[int, bool] = {}
+        """For each thread, whether the kernel kills it if the tracer dies."""
 
     def begin(self, skew: Mapping[str, Any]) -> None:
         """Sets the skew for :meth:`attach`. Ends the previous one."""
@@ -60,7 +73,7 @@ class Tracer:
         self._skew, self._until = Skew(**skew), time.monotonic_ns() + LEASE_NS
 
     def attach(self, pids: Sequence[int]) -> list[str]:
-        """Skews those of these processes that are not skewed yet. Returns the refusals.
+        """Gives the faults to those of these processes that lack them. Returns the refusals.
 
         A process that does not stop outside the vDSO in time is left for the next call.
         """
@@ -81,19 +94,25 @@ class Tracer:
         self.handle_stops()
         deadline = time.monotonic() + _WAIT_S
         new = [it for it in pids if self._skew and not self._is_skewed(it)]
-        held = [it for it in new if attempt(it, lambda pid: self._hold(pid, deadline, clear=True))]
+        stopped = [pid for pid in new if attempt(pid, partial(self._stop, deadline, clear=True))]
         since = time.monotonic_ns()
-        for pid in held:
+        for pid in stopped:
             attempt(pid, patch)
         self.handle_stops()
+        for pid in pids if self._holds else ():
+            if not self._is_guarded(pid):
+                attempt(pid, partial(self._stop, deadline, clear=False))
+                self.handle_stops()
+                self._look_soon(pid)
+            self._set_breakpoints(pid)
         return refusals
 
     def end(self) -> list[bool]:
-        """Ends the skew and the tracing. Returns for each process whether its clocks are right."""
+        """Ends the skew. Returns for each process whether its clocks are right."""
         deadline, held, results = time.monotonic() + _WAIT_S, set(), []
         for pid in set(self._threads.values()):
             with suppress(OSError, Refused):
-                if self._hold(pid, deadline, clear=False):
+                if self._stop(deadline, pid, clear=False):
                     held.add(pid)
         for pid, process in self._processes.items():
             with suppress(OSError):
@@ -101,12 +120,19 @@ class Tracer:
                 process.want_reading(wanted=False)
                 results.append(pid not in held or process.restore())
         self._skew = self._reading = None
+        self._let_go()
+        return results
+
+    def _let_go(self) -> None:
+        """Ends the tracing of the interrupted threads, unless a fault still needs it."""
         deadline, paused = time.monotonic() + _WAIT_S, set(self._paused)
+        self.handle_stops()
         # A paused thread runs in the kernel for a moment, and must not be taken for a resumed one.
-        while time.monotonic() < deadline and (self._threads or "R" in map(_state, paused)):
+        while time.monotonic() < deadline and not (self._skew or self._holds):
+            if not (self._threads or "R" in map(_state, paused)):
+                break
             self.handle_stops()
             time.sleep(_POLL_S)
-        return results
 
     def reading(self) -> tuple[int, int, int] | None:
         """When a process read a clock since the last call, and the errors that it calculated."""
@@ -134,14 +160,84 @@ class Tracer:
     def _is_skewed(self, pid: int) -> bool:
         return pid in self._processes and self._processes[pid].rules is not None
 
+    # -- holds of threads ------------------------------------------------------------------------
+
+    def begin_holds(self, order: Mapping[str, Any]) -> None:
+        """Sets the holds for :meth:`attach`. :class:`Holds` takes the fields of the order."""
+        self.end_holds()
+        holds = self._holds = Holds(self._breakpoints, self._timers, self._resume, **order)
+
+        def take_turns() -> None:
+            if self._holds is holds:
+                self._timers.add(holds.next_turn(), take_turns)
+
+        take_turns()
+
+    def report_holds(self, share: float, fatal: Mapping[str, int]) -> dict[str, Any] | None:
+        """See :meth:`Holds.report`."""
+        self.handle_stops()
+        return self._holds.report(share, fatal) if self._holds else None
+
+    def end_holds(self, freezes: bool = False) -> list[bool]:
+        """Removes all breakpoints. Returns for each process whether its code equals its files.
+
+        With ``freezes``, the held threads stay where they are, and their processes are paused.
+        """
+        if (holds := self._holds) is None:
+            return []
+        results = []
+        for pid, process in self._processes.items():
+            with suppress(OSError):
+                results.append(self._breakpoints.clear(pid, process.memory))
+        self._holds = None
+        for thread in holds.held if freezes else ():
+            ptrace.send(thread, signal.SIGSTOP)
+        if holds.is_stopping and not freezes:
+            self._breakpoints.send(signal.SIGCONT)
+        for thread, pid in [*self._threads.items()]:
+            self._interrupt(thread, pid)
+        holds.release()
+        self._let_go()
+        return results
+
+    def _is_guarded(self, pid: int) -> bool:
+        """Whether a process and its future children may have breakpoints."""
+        threads = [thread for thread, owner in self._threads.items() if owner == pid]
+        return pid in self._processes and all(map(self._ends_with_tracer.get, threads))
+
+    def _set_breakpoints(self, pid: int) -> None:
+        if self._holds and self._is_guarded(pid):
+            with suppress(OSError):
+                self._breakpoints.follow(pid, self._processes[pid].memory)
+
+    def _look_soon(self, pid: int) -> None:
+        for after_ns in (0, *_LOOKS_NS):
+            self._timers.add(time.monotonic_ns() + after_ns, partial(self._set_breakpoints, pid))
+
+    def _on_trap(self, thread: int) -> bool:
+        """Returns whether the SIGTRAP is of our breakpoint. Then the thread repeats its step."""
+        pid, address = self._threads[thread], ptrace.breakpoint_of(thread)
+        if address is None or not (function := self._breakpoints.take(pid, address)):
+            return False
+        ptrace.set_registers(thread, {ptrace.INSTRUCTION: address})
+        if self._holds:
+            self._holds.on_hit(thread, pid, function)
+        return True
+
+    def _resume(self, thread: int) -> None:
+        with suppress(*_GONE):
+            self._continue(thread, 0, 0)
+
     # -- stopping all threads --------------------------------------------------------------------
 
-    def _hold(self, pid: int, deadline: float, *, clear: bool) -> bool:
+    def _stop(self, deadline: float, pid: int, *, clear: bool) -> bool:
         """Keeps a process from running until :meth:`handle_stops`. Returns whether this worked.
 
         With ``clear``, no thread is inside the vDSO.
         """
         seen: set[int] = set()
+        if self._holds and clear:  # A held thread cannot leave the vDSO.
+            self._holds.release()
         while new := {int(it.name) for it in Path(f"/proc/{pid}/task").iterdir()} - seen:
             seen |= new
             living = [it for it in new if self._interrupt(it, pid)]
@@ -208,34 +304,61 @@ class Tracer:
                     self._on_exec(thread)
                 elif event == ptrace.EVENT_STOP and number == signal.SIGTRAP:
                     calls.hide_interruption(thread)
-            with suppress(ProcessLookupError):
-                self._continue(thread, event, number)
+                    if self._holds:
+                        self._holds.on_interrupt(thread)
+                elif not event and number == signal.SIGTRAP:
+                    number = 0 if self._on_trap(thread) else number
+                elif not event and not self._skew:  # Ignored signals reach only traced threads.
+                    calls.hide_interruption(thread)
+            if not (self._holds and thread in self._holds.held):
+                with suppress(*_GONE):
+                    self._continue(thread, event, number)
 
     def _continue(self, thread: int, event: int, number: int) -> None:
         self._paused.discard(thread)
-        if event == ptrace.EVENT_STOP and self._skew is None:
+        is_traced = bool(self._skew or self._holds)
+        is_leaving = event == ptrace.EVENT_STOP and not is_traced
+        if is_leaving and self._breakpoints.texts and ptrace.is_pending(thread, signal.SIGTRAP):
+            ptrace.request(ptrace.CONTINUE, thread)  # It has hit a breakpoint just before the stop.
+            return
+        if is_leaving:
             ptrace.request(ptrace.DETACH, thread)
             self._forget(thread)
-        elif event == ptrace.EVENT_STOP and number != signal.SIGTRAP:
+            return
+        if self._ends_with_tracer.get(thread) != bool(self._holds):
+            ptrace.end_with_tracer(thread, ends=bool(self._holds))
+            self._ends_with_tracer[thread] = bool(self._holds)
+        if event == ptrace.EVENT_STOP and number != signal.SIGTRAP:
             self._paused.add(thread)
             ptrace.request(ptrace.LISTEN, thread)
-        else:
-            if self._skew is None:  # It must leave its system call with its own registers.
-                ptrace.request(ptrace.INTERRUPT, thread)
-            is_signal = not event and number != ptrace.IN_SYSCALL
-            ptrace.request(ptrace.SYSCALL, thread, number if is_signal else 0)
+            return
+        if not is_traced:
+            ptrace.request(ptrace.INTERRUPT, thread)
+        # After a skew, it must still leave its system call with its own registers.
+        stops_at_calls = self._skew or not self._holds or thread in self._at_exit
+        is_signal = not event and number != ptrace.IN_SYSCALL
+        kind = ptrace.SYSCALL if stops_at_calls else ptrace.CONTINUE
+        ptrace.request(kind, thread, number if is_signal else 0)
 
     def _forget(self, thread: int) -> None:
         pid = self._threads.pop(thread, 0)
         self._at_exit.pop(thread, None)
+        self._ends_with_tracer.pop(thread, None)
         self._paused.discard(thread)
+        if self._holds:
+            self._holds.forget(thread, is_last=not self._threads)
         if pid in self._processes and pid not in self._threads.values():
+            self._breakpoints.forget(pid)
             self._processes.pop(pid).memory.close()
 
     def _on_new(self, thread: int) -> None:
         self._threads[thread] = int(ptrace.status(thread, "Tgid"))
         if self._threads[thread] == thread:
             process = self._processes[thread] = Process(thread, self._patch)
+            if self._holds:
+                self._breakpoints.follow(thread, process.memory, is_fork=True)
+            elif self._breakpoints.texts:
+                self._breakpoints.clear(thread, process.memory)
             if self._skew is None:
                 process.restore()
             elif (since := process.inherited()) is not None:
@@ -244,14 +367,18 @@ class Tracer:
 
     def _on_exec(self, pid: int) -> None:
         since = time.monotonic_ns()
+        self._breakpoints.forget(pid)
         if before := self._processes.pop(pid, None):
             before.memory.close()
             since = before.rules.monotonic.since if before.rules else since
         for thread in (pid, ptrace.former_id(pid)):
             self._forget(thread)
         self._threads[pid] = pid
-        if self._skew:
+        if self._skew or self._holds:
             self._processes[pid] = Process(pid, self._patch)
+        if self._holds:
+            self._look_soon(pid)
+        if self._skew:
             self._processes[pid].skew(self._skew, since, self._until)
 
     def _on_call(self, thread: int) -> None:
@@ -314,13 +441,14 @@ def _lives(thread: int) -> bool:
 
 
 def main(descriptors: Sequence[int]) -> None:
-    """Serves the agent until it ends, and then ends the skew."""
+    """Serves the agent until it ends, and then ends the faults."""
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):  # Each process takes a file, and each call waits for this.
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         os.nice(-10)
-    tracer, timers, signals = Tracer(), helper.Timers(), ptrace.signal_file(_SIGNALS)
+    timers, signals = helper.Timers(), ptrace.signal_file(_SIGNALS)
+    tracer = Tracer(timers)
 
     def on_signal() -> None:
         if os.read(signals, 128)[0] != signal.SIGCHLD:
@@ -340,4 +468,5 @@ def main(descriptors: Sequence[int]) -> None:
         with suppress(ConnectionError):
             helper.serve(descriptors[0], answer, {signals: on_signal}, timers)
     finally:
+        tracer.end_holds()
         tracer.end()

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from harness.analysis.operation_context import in_traces
-from harness.checker.causes import calls, losses, old_data, races, requests, servers, watches
+from harness.checker.causes import calls, holds, losses, old_data, races, requests, servers, watches
 from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
@@ -34,7 +34,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
     if crash := record.crash:
         sentences = (incident.sentence for incident in crash.incidents)
         return Cause(crash.cause, evidence=(f"{crash.cause}.", *sentences, *crash.advice))
-    return (
+    cause = (
         weaker_than_promised(record, anomaly)
         or _first_breach(record, anomaly)
         or servers.lost_disk(record, anomaly)
@@ -43,6 +43,7 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         or races.race(record, anomaly)
         or _seen_from_outside(record, anomaly)
     )
+    return holds.with_holds(record, anomaly, cause)
 
 
 _FROM_OUTSIDE: dict[Rule, str] = {

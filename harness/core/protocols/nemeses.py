@@ -177,6 +177,8 @@ class Variant:
             user names this one or ``disk``. Its faults must name it in their parameter ``how``.
         mild: whether a system rarely notices the variant alone, for example because TCP hides it.
             With ``all`` on real nodes, nemeses that have only such variants share periods.
+        at_functions: whether the variant sets breakpoints in the servers. Its faults fill the load,
+            because there are many functions.
     """
 
     words: str
@@ -187,6 +189,7 @@ class Variant:
     early: bool = False
     damages: bool = False
     mild: bool = False
+    at_functions: bool = False
 
 
 class Nemesis(Protocol):

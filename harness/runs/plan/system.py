@@ -44,6 +44,7 @@ from harness.core.protocols import (
 from harness.core.remote import OnOtherMachines
 from harness.core.services import Service, tested_disks
 from harness.core.simulation import OwnsEventLoop
+from harness.core.threads import THREADS
 from harness.core.traits import NemesisTraits, RuntimeTraits, WorkloadTraits
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.clients import MakeClient
@@ -394,6 +395,13 @@ class System(Hosting):
             if reason := runtime.lacks_data(self.target.containers, nodes):
                 return reason
         needed = (capability, *NemesisTraits.of(nemesis).also_needs)
+        if variant and nemesis.variants[variant].at_functions:
+            if self.servers.outlive_run or self.remote:
+                return (
+                    "a breakpoint that stays behind would crash a server, so the harness must "
+                    "start the servers on this machine (--server, --compose or --embedded)"
+                )
+            needed += (THREADS,)
         return next(filter(None, map(self.runtime.lacks, needed)), None)
 
     def faults(self, *families: str) -> dict[str, str | None]:

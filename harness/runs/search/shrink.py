@@ -10,6 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
+from harness.checker.causes.holds import suspected_points
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
@@ -187,7 +188,8 @@ def first_failure(record: RunRecord, signature: Signature) -> Failure:
     plan = replace(plan, spec=replace(plan.spec, keep_going=False))
     worst = gravest(record.results)
     steps = tuple(freeze(hit.step) for hit, _ in suspects(record, worst[1])) if worst else ()
-    return replace(signature.failure(plan, record), suspects=steps)
+    held = tuple(suspected_points(record, worst[1])) if worst else ()
+    return replace(signature.failure(plan, record), suspects=steps, held=held)
 
 
 def search(first: Failure, attempts: Trials, observer: Callable[[str], None]) -> Failure:

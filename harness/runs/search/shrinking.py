@@ -15,7 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from itertools import chain
+from typing import Any, TypeAlias, TypeVar, cast
 
 from harness.analysis.delta_debugging import try_parts
 from harness.core.application import SET_UP
@@ -25,6 +26,7 @@ from harness.core.operations import Call
 from harness.core.plan import Plan, Script
 from harness.core.points import STEPS
 from harness.core.steps import steps_of
+from harness.core.threads import THREADS
 from harness.core.units import MILLISECOND, SECOND, whole_ms
 from harness.core.values import Record, Value
 
@@ -50,6 +52,7 @@ class Failure:
         key: the key of the violation, if it has one.
         proof: the places in ``script.calls`` of the calls that prove the violation.
         suspects: steps of faults, one of which may be enough. The most likely one is first.
+        held: the functions at which threads were held during the failure, in the same order.
     """
 
     plan: Plan
@@ -58,6 +61,7 @@ class Failure:
     key: Value = None
     proof: frozenset[int] = field(default=frozenset(), kw_only=True)
     suspects: tuple[Value, ...] = field(default=(), kw_only=True)
+    held: tuple[str, ...] = field(default=(), kw_only=True)
 
     def counts(self) -> dict[str, int]:
         """The number of each kind of part in the run."""
@@ -241,13 +245,34 @@ def _one_suspect(search: _Search) -> None:
     """Tries each suspected step alone. Its fault repeats it for some time."""
     plan = search.plan
     for fault in [step for step in plan.schedule if step.fault.kind == CALLS][:1]:
-        load_s = min(plan.spec.time_limit_s, SUSPECT_S)
-        for suspect in search.failure.suspects:
-            aimed = replace(fault.fault, params={**fault.fault.params, STEPS: (suspect,)}, aim="")
-            alone = FaultStep(fault.id, SECOND, round((load_s - 2) * SECOND), aimed)
-            spec = replace(plan.spec, time_limit_s=load_s)
-            if search(replace(plan, spec=spec, schedule=(alone,))):
-                return
+        any(search(_aimed(plan, fault, (suspect,))) for suspect in search.failure.suspects)
+
+
+def _fewer_holds(search: _Search) -> None:
+    """Holds threads at fewer functions. Each then gets more holds, so the failure comes sooner."""
+    plan, held = search.plan, search.failure.held
+    faults = [step for step in plan.schedule if step.fault.params.get("how") == THREADS]
+    if not faults:
+        return
+    steps = (cast(tuple[str, ...], step.fault.params.get(STEPS, ())) for step in faults)
+    every = tuple(dict.fromkeys(chain(held, *steps)))
+
+    def fails(points: tuple[str, ...]) -> bool:
+        return bool(points) and search(_aimed(plan, faults[0], points))
+
+    for count in (1, 8, 64, len(every)):
+        if fails(every[:count]):
+            try_parts(every[:count], fails)
+        if search.plan is not plan or count >= len(every):
+            return
+
+
+def _aimed(plan: Plan, fault: FaultStep, steps: tuple[Value, ...]) -> Plan:
+    """A short plan with one fault, which repeats these steps."""
+    load_s = min(plan.spec.time_limit_s, SUSPECT_S)
+    aimed = replace(fault.fault, params={**fault.fault.params, STEPS: steps}, aim="")
+    alone = FaultStep(fault.id, SECOND, round((load_s - 2) * SECOND), aimed)
+    return replace(plan, spec=replace(plan.spec, time_limit_s=load_s), schedule=(alone,))
 
 
 def _only_proof(search: _Search) -> None:
@@ -481,6 +506,7 @@ _EARLIER_END = ("an earlier end", _earlier_end)
 _ONE_KEY = ("one key", _one_key)
 _COARSE: Sequence[tuple[str, Step]] = (
     ("one fault point", _one_suspect),
+    ("holds at fewer functions", _fewer_holds),
     _ONE_KEY,
     ("the calls of the proof", _only_proof),
     _EARLIER_END,

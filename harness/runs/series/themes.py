@@ -62,6 +62,7 @@ SERVICE_THEMES = (
     Theme("partition:reject@each", 15, LOSSES),
     Theme("restart@each,answers@each", 20, LOSSES),
     Theme("crash@each", 20, LOSSES),
+    Theme("pause:threads@each", 30, LOSSES),
     Theme("slow@each", 15),
     Theme("all", 60),
 )
@@ -70,6 +71,7 @@ SERVICE_THEMES = (
 THEMES = (
     Theme("all", 20, LOSSES),
     QUIET,
+    Theme("pause:threads", 30, LOSSES, rate=1000.0),
     Theme("power:all,snapshot", 10, LOSSES, "brutal", nodes=1),
     Theme("pause:leader", 20, READS),
     Theme("crash", 25, LOSSES, rate=300.0, nodes=1),
@@ -88,6 +90,7 @@ THEMES = (
     Theme("disk:io-error", 10, LOSSES, "brutal", nodes=1),
     Theme("churn,slow,answers", 20, LOSSES),
     Theme("calls", 25, LOSSES),
+    Theme("crash:function", 25, LOSSES, rate=300.0),
     Theme("all", 40, nodes=5),
     Theme("crash,partition:one", 25, rate=300.0),
     Theme(None, 20),

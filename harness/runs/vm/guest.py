@@ -26,7 +26,7 @@ from harness.core.events import RunEvent
 from harness.core.plan import Plan
 from harness.core.protocols import HasTrace
 from harness.core.tasks import task_group
-from harness.core.traits import TargetTraits, WorkloadTraits
+from harness.core.traits import ClusterTraits, TargetTraits, WorkloadTraits
 from harness.core.units import SECOND
 from harness.core.user_code import blamed, save_details
 from harness.engine import PreparedRun, Recording, conduct
@@ -168,6 +168,9 @@ class Guest:
     async def _execute(self, order: Order, load: Load) -> None:
         cluster = load.injector.cluster
         states = await asyncio.gather(*map(cluster.processes.state, order.nodes))
+        if threads := ClusterTraits.of(cluster).threads:  # A debugger must be the only tracer.
+            for node in order.nodes:
+                await threads.release(node, freezes=True)
         for node, state in zip(order.nodes, states, strict=True):
             node_command.run_on(cluster, node, state.pid, order.command, self._services.get(node))
         self._finish()

@@ -33,6 +33,7 @@ from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import Provisioner
 from harness.runtime.netns import groups
 from harness.runtime.port_forwarder import LOOPBACK
+from harness.runtime.threads import Threads
 from harness.runtime.transport import Agent
 
 Recreate: TypeAlias = Callable[[str, bool], Awaitable[tuple[str, str]]]
@@ -353,6 +354,7 @@ class ExternalProvisioner(Provisioner):
             processes=processes,
             resources=Resources(self.agent, groups.owner_name()),
             clocks=Clocks(self.agent),
+            threads=Threads(self.agent) if self.external.compose else None,
             publish=self.publish,
             client_network=await self._enter_clients(processes),
         )

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager
 from harness.core.cluster import Cluster, Provision
 from harness.core.errors import EnvironmentFailure
 from harness.core.simulation import Simulable
+from harness.core.threads import THREADS
 from harness.runtime.controls import SelfContained
 from harness.runtime.sim.cluster import SimCluster
 from harness.runtime.sim.host import SimHost
@@ -39,6 +40,8 @@ class SimRuntime(SelfContained):
             return None
         if capability in ("resources", "cpu", "memory", "files"):
             return "a simulated server uses no processor time or memory that could be limited"
+        if capability == THREADS:
+            return "a simulated server has no threads"
         return f"the simulation has no fault {capability!r}"
 
     def new_loop(self) -> asyncio.AbstractEventLoop:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Collection, Iterable
+from collections.abc import AsyncIterator, Collection, Iterable
+from contextlib import asynccontextmanager
 from typing import Any
 
 from harness.core.cluster import Cluster
 from harness.core.errors import Failed
 from harness.core.operations import Outcome
-from harness.core.operators import MEMBERS, NAME_LEADER, TRANSFER
+from harness.core.operators import MEMBERS, NAME_LEADER, TRANSFER, Ask
 from harness.core.protocols import TargetOptions
 from harness.core.values import thaw
 from harness.target.adapters.custom.actions import ABOUT_A_NODE, STANDARD, Actions
@@ -45,16 +46,26 @@ class ClassActions(Actions):
         return f"add {needed} to the class {self._kind.__name__}"
 
     async def call(self, cluster: Cluster, at: str, action: str, node: str | None) -> Any:
+        async with self.opened(cluster, at) as ask:
+            return await ask(action, node)
+
+    @asynccontextmanager
+    async def opened(self, cluster: Cluster, at: str) -> AsyncIterator[Ask]:
+        """Implements :class:`~harness.core.operators.RepeatsActions`."""
         own = Node(at, cluster, self._options.isolation)
         client, thread = Instance(self._kind, own), ClientThread(own)
+
+        async def ask(action: str, node: str | None) -> Any:
+            answer = await client.ask_in(thread, action, *([own.peer(node)] if node else []))
+            # The answer may be a generator that calls the system.
+            return await thread.run(_nodes, answer, cluster) if action == MEMBERS else answer
+
         try:
             try:
                 await client.make()
             except Exception as error:
                 raise Failed(f"__init__ raised {type(error).__name__}: {error}") from error
-            answer = await client.ask_in(thread, action, *([own.peer(node)] if node else []))
-            # The answer may be a generator that calls the system.
-            return await thread.run(_nodes, answer, cluster) if action == MEMBERS else answer
+            yield ask
         except Exception as error:
             self._errors.add(error, cluster, at)
             raise

@@ -39,7 +39,7 @@ def eventually(reached: Callable[[], object]) -> None:
 
 class Server:
     def __init__(self, program: Path, runner: asyncio.Runner) -> None:
-        self.program, self.run, self.clock = program, runner.run, clocks.NodeClock(self.find)
+        self.program, self.run, self.clock = program, runner.run, clocks.NodeTracer(self.find)
         self.start()
 
     def start(self, *wrapper: str) -> int:
@@ -220,10 +220,10 @@ def test_a_pause_is_independent_of_the_skew(server: Server) -> None:
 
 AGENT = """
 import asyncio, sys
-from harness.agent.clock.clocks import NodeClock
+from harness.agent.clock.clocks import NodeTracer
 from harness.agent.machines import Process
 async def main():
-    NodeClock(lambda: [Process(int(sys.argv[1]), "S", 0)]).begin({"offset_ns": 3600 * 10**9})
+    NodeTracer(lambda: [Process(int(sys.argv[1]), "S", 0)]).begin({"offset_ns": 3600 * 10**9})
     await asyncio.sleep(60)
 asyncio.run(main())
 """

@@ -1,0 +1,1 @@
+"""Holds single threads of unchanged servers at their functions."""

@@ -1,0 +1,100 @@
+"""Names the holds of threads that may have caused a violation."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from harness.analysis.operation_context import end_of, named_by
+from harness.checker.explain.phrases import asked
+from harness.core.causes import Cause
+from harness.core.columns import having
+from harness.core.operations import Operation
+from harness.core.run import RunRecord
+from harness.core.threads import PLACES, Hold, holds_of, place_words
+from harness.core.units import SECOND, show_ms
+from harness.core.values import Record, Value
+from harness.core.verdict import Anomaly
+
+HELD = "a thread is held at a function"
+MOST_CALLS, MOST_ANOMALIES, MOST_WRITES = 4, 10, 500
+BEFORE_NS = SECOND
+"""How long before an anomaly without calls, such as a crash, a hold is suspected."""
+
+
+def with_holds(record: RunRecord, anomaly: Anomaly, cause: Cause) -> Cause:
+    """Adds the suspected holds. They are the cause only if no other function had holds."""
+    holds = [hold for fault in record.faults for hold in holds_of(fault)]
+    if not (ranked := _ranked(record, anomaly, holds)):
+        return cause
+    words = _words(record, ranked[0], {call.call.key for call in named_by(record, anomaly)})
+    if len({hold.point for hold in holds}) == 1 and not cause.id:
+        return Cause(HELD, ranked[0].node, ranked[0].at_ns, (words, *cause.evidence))
+    doubt = (
+        f"This may be a race between threads. Holds at {len(ranked)} of the functions fit it, and "
+        "`harness shrink` finds those that it needs. The best fit:"
+    )
+    return replace(cause, evidence=(*cause.evidence, f"{doubt} {words[0].lower()}{words[1:]}"))
+
+
+def suspected_points(record: RunRecord, anomaly: Anomaly) -> list[str]:
+    """The points that had a hold during the anomaly, the most likely one first."""
+    holds = [hold for fault in record.faults for hold in holds_of(fault)]
+    return [hold.point for hold in _ranked(record, anomaly, holds)]
+
+
+def _ranked(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> list[Hold]:
+    """One hold for each point. A point is more likely if it also fits the other anomalies."""
+    if not holds:
+        return []
+    blame = defaultdict[str, float](float)
+    others = [other for result in record.results for other in result.anomalies[:MOST_ANOMALIES]]
+    for weights in (_weights(record, other, holds) for other in others):
+        total = sum(weights.values())
+        for hold, weight in weights.items():
+            blame[hold.point] += weight / total
+    own = _weights(record, anomaly, holds)
+    best = {hold.point: hold for hold in sorted(own, key=own.__getitem__)}
+    return sorted(best.values(), key=lambda hold: (-blame[hold.point], -own[hold]))
+
+
+def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hold, float]:
+    """How well holds fit an anomaly.
+
+    The calls of its proof count, and so does a write of its key that has overtaken another one. The
+    proof of a lost addition cannot say which addition was lost.
+    """
+    calls, until_ns = named_by(record, anomaly), anomaly.at_ns or record.duration_ns
+    since_ns = min((call.start for call in calls), default=until_ns - BEFORE_NS)
+    named = [call for call in calls if call.call.function.changes]
+    of_key = having(record.history.operations, "key", {call.call.key for call in calls})
+    writes = [call for call in of_key if call.call.function.changes][-MOST_WRITES:]
+    first_ns = min(since_ns, *(call.start for call in writes), until_ns)
+    weights = {}
+    for hold in (hold for hold in holds if first_ns <= hold.end_ns and hold.at_ns <= until_ns):
+        during = _during(hold, writes)
+        is_held = any(call.start <= hold.at_ns and hold.end_ns <= end_of(call) for call in during)
+        overtakes = any(hold.at_ns <= call.start and end_of(call) <= hold.end_ns for call in during)
+        weight = 2 * (is_held and overtakes) + min(len(_during(hold, named)), 2)
+        if weight or since_ns <= hold.end_ns:
+            weights[hold] = weight + 0.1
+    return weights
+
+
+def _during(hold: Hold, calls: Sequence[Operation]) -> list[Operation]:
+    return [call for call in calls if call.start <= hold.end_ns and end_of(call) >= hold.at_ns]
+
+
+def _words(record: RunRecord, hold: Hold, keys: Collection[Value]) -> str:
+    stored = (fault.took_effect.figures.get(PLACES) for fault in record.faults)
+    places = dict(pair for some in stored if isinstance(some, Record) for pair in some.items)
+    place = place_words(hold.point, str(places.get(hold.point, "")))
+    where = f"at a seeded moment after {place}" if hold.language else f"at {place}"
+    words = f"At {show_ms(hold.at_ns)}, {hold.node} had a thread held {where}"
+    calls = _during(hold, record.history.operations)
+    calls.sort(key=lambda call: (call.call.key not in keys, not call.call.function.changes))
+    named = [asked(call, call.call.key) for call in calls[:MOST_CALLS]]
+    named += [f"{more} more"] if (more := len(calls[MOST_CALLS:])) else []
+    ran = f", while these calls ran: {', '.join(named)}" if named else ""
+    return f"{words} for {show_ms(hold.length_ns)}{ran}."
