@@ -25,7 +25,11 @@ nav:
       - clients.md
       - workloads.md
       - sql.md
+      - services.md
       - embedded.md
+      - crashes.md
+      - calls.md
+      - threads.md
       - application.md
       - logs.md
       - watch.md
