@@ -122,15 +122,15 @@ class Breakpoints:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
 
-    def set(self, function: Function) -> None:
-        """Sets a breakpoint in all processes."""
+    def set(self, function: Function, *, on: bool = True) -> None:
+        """Sets or removes a breakpoint in all processes. Each fork would hit its parent's again."""
         text, at = function
-        text.wanted[at] = TRAP
+        text.wanted[at] = TRAP if on else text.original[at]
         for pid, filled in self._filled.items():
             memory = self._mapped[pid][0]
             if text in filled and text.is_at(memory, filled[text], at):
                 with suppress(OSError):
-                    memory.write(filled[text] + at, bytes([TRAP]))
+                    memory.write(filled[text] + at, bytes([text.wanted[at]]))
 
     def take(self, pid: int, address: int) -> Function | None:
         """Removes the breakpoint that a thread has hit. None if the trap is the program's own."""

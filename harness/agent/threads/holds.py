@@ -108,7 +108,8 @@ class Holds:
             self._new[point] = _describe(pid, function)
         if text.wanted[at] != TRAP:  # Another thread or process was first.
             return
-        text.wanted[at], now = text.original[at], time.monotonic_ns()
+        self._breakpoints.set(function, on=False)
+        now = time.monotonic_ns()
         is_fatal = point in self._fatal and not self._last
         if self._only and point not in self._only and not is_fatal:
             return

@@ -120,6 +120,17 @@ def test_a_rare_function_waits_for_its_hold_in_a_fork_and_after_a_restart(server
     eventually(lambda: server.ask("rare") and server.report().holds)
 
 
+def test_a_parent_loses_the_breakpoint_that_its_child_has_hit(server):
+    server.begin(only=[RACE])
+    assert server.ask("fork") == 7
+    folder, program = Path(f"/proc/{server.process.pid}"), Program(server.program)
+    base = int((folder / "maps").read_text().partition("-")[0], 16)
+    starts = {program.point(start): base + start for start in program.starts}
+    with (folder / "mem").open("rb") as memory:
+        assert os.pread(memory.fileno(), 1, starts["own_traps in user"]) == b"\xcc"
+        assert os.pread(memory.fileno(), 1, starts[RARE]) != b"\xcc"
+
+
 def test_a_paused_server_stays_paused_and_loses_its_breakpoints(server):
     server.begin()
     server.run(processes.send_until_effect(server.find, signal.SIGSTOP))
