@@ -12,6 +12,7 @@ from harness.core.causes import Cause
 from harness.core.columns import having
 from harness.core.operations import Operation
 from harness.core.run import RunRecord
+from harness.core.steps import steps_of
 from harness.core.threads import PLACES, Hold, holds_of, place_words
 from harness.core.units import SECOND, show_ms
 from harness.core.values import Record, Value
@@ -94,7 +95,12 @@ def _words(record: RunRecord, hold: Hold, keys: Collection[Value]) -> str:
     words = f"At {show_ms(hold.at_ns)}, {hold.node} had a thread held {where}"
     calls = _during(hold, record.history.operations)
     calls.sort(key=lambda call: (call.call.key not in keys, not call.call.function.changes))
-    named = [asked(call, call.call.key) for call in calls[:MOST_CALLS]]
+    named = [
+        f"a transaction of process {call.process}"
+        if steps_of(call.call)
+        else asked(call, call.call.key)
+        for call in calls[:MOST_CALLS]
+    ]
     named += [f"{more} more"] if (more := len(calls[MOST_CALLS:])) else []
     ran = f", while these calls ran: {', '.join(named)}" if named else ""
     return f"{words} for {show_ms(hold.length_ns)}{ran}."
