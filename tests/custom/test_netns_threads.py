@@ -83,8 +83,8 @@ def server(tmp_path_factory):
 
 
 def run(command, nemesis, folder, wanted):
-    """The first run that is not inconclusive, nor has missed a wanted violation."""
-    for seed in attempts(range(1, 9), "the run had too few calls or faults"):
+    """The first conclusive run. A wanted violation must follow a hold, and not come by chance."""
+    for seed in attempts(range(1, 9), "the run was inconclusive, or no hold led to a loss"):
         result = harness.run(
             server=command,
             client=Counter,
@@ -98,7 +98,10 @@ def run(command, nemesis, folder, wanted):
         )
         assert result.folder
         record = load_run(result.folder)
-        if record.ending.outcome in (wanted, RunOutcome.BROKEN):
+        if wanted is RunOutcome.BROKEN:
+            if record.ending.cause and record.ending.cause.evidence:
+                break
+        elif record.ending.outcome in (wanted, RunOutcome.BROKEN):
             break
     assert record.ending.outcome is wanted, record.ending.sentence
     return record

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.agent.clock import ptrace
+from harness.agent import ptrace
 from harness.agent.clock.rules import MONOTONIC, SECOND, WALL, Rules
 from harness.agent.clock.vdso import Memory
 

@@ -21,8 +21,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.agent import helper, linux
-from harness.agent.clock import calls, ptrace, stub
+from harness.agent import helper, linux, ptrace
+from harness.agent.clock import calls, stub
 from harness.agent.clock.process import Process
 from harness.agent.clock.rules import SECOND, Skew
 from harness.agent.clock.vdso import Patch

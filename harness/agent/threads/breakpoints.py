@@ -14,10 +14,12 @@ import re
 import struct
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from harness.agent.clock.vdso import Memory
 from harness.agent.threads.programs import Program
+
+if TYPE_CHECKING:
+    from harness.agent.clock.vdso import Memory
 
 TRAP = 0xCC
 _CODE = re.compile(r"^(\w+)-\w+ r-xp (\w+) (\S+ \d+) +(/.*)$", re.MULTILINE)

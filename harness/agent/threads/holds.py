@@ -18,7 +18,7 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from harness.agent.clock import ptrace
+from harness.agent import ptrace
 from harness.agent.helper import Timers
 from harness.agent.threads.breakpoints import TRAP, Breakpoints, Function
 

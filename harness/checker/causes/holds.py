@@ -78,7 +78,7 @@ def _weights(record: RunRecord, anomaly: Anomaly, holds: list[Hold]) -> dict[Hol
         is_held = any(call.start <= hold.at_ns and hold.end_ns <= end_of(call) for call in during)
         overtakes = any(hold.at_ns <= call.start and end_of(call) <= hold.end_ns for call in during)
         weight = 2 * (is_held and overtakes) + min(len(_during(hold, named)), 2)
-        if weight or since_ns <= hold.end_ns:
+        if during or since_ns <= hold.end_ns:
             weights[hold] = weight + 0.1
     return weights
 

@@ -18,8 +18,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.agent import linux
-from harness.agent.clock import clocks, ptrace, stub, vdso
+from harness.agent import linux, ptrace
+from harness.agent.clock import clocks, stub, vdso
 from harness.agent.clock.rules import MONOTONIC, SECOND, WALL, Rule
 from harness.agent.machines import Process, find_processes
 from harness.agent.servers import processes

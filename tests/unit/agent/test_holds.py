@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.agent.clock import ptrace
+from harness.agent import ptrace
 from harness.agent.servers import processes
 from harness.agent.threads.programs import Program
 from harness.agent.tools import ToolFailed
