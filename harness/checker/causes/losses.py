@@ -51,6 +51,9 @@ def without_majority(record: RunRecord, anomaly: Anomaly) -> Cause | None:
             if fault.took_effect.figures.get(HELD_SYNCS) == 0:
                 words += f" No sync began at {listed(fault.nodes_with(Effect.SYNCS_HELD))}."
                 return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
+            if record.plan and len(record.plan.nodes) == 1:
+                words += " The system does not wait until a write is synced."
+                return Cause(causes.NOT_ON_DISK, None, fitting[0].end, (words,))
             words += " The system does not wait until a majority has stored a write."
             return Cause(causes.UNREPLICATED, None, fitting[0].end, (words,))
     return None

@@ -6,7 +6,7 @@ A cause must be reported for a run that has it, and not for a run that only look
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 import pytest
 
@@ -17,11 +17,12 @@ from harness.analysis.operation_context import (
     leaders_at,
     role_at,
 )
+from harness.analysis.quorum_watch import HELD_SYNCS, QuorumWatch
 from harness.checker.causes.likely import likely_cause
 from harness.checker.causes.losses import acknowledged_while_cut_off
 from harness.checker.checks.registry import CHECKERS
 from harness.core import causes as ids
-from harness.core.faults import FaultRecord
+from harness.core.faults import FaultRecord, Proof
 from harness.core.findings import NO_PRE_VOTE
 from harness.core.operations import FIRST_FINAL, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
@@ -154,6 +155,16 @@ def test_a_crash_before_other_nodes_had_a_copy() -> None:
     # Another node answered the client, and one answer arrived after the crash.
     cause = stated(losing("n3", 34_800, 34_900, 35_001, faults=faults), LOST)
     assert cause == (ids.UNREPLICATED, "n4", "3 200 n4 F3")
+
+
+@pytest.mark.parametrize(("nodes", "name"), [(("n4",), ids.NOT_ON_DISK), (NODES, ids.UNREPLICATED)])
+def test_a_write_was_acknowledged_during_a_held_sync(nodes: tuple[str, ...], name: str) -> None:
+    watch = QuorumWatch("no disk could sync", ms(35_000), ms(36_000))
+    held = replace(KILL, bit=Proof(True, "", {HELD_SYNCS: 1, **asdict(watch)}))
+    run = losing("n4", 35_500, faults=[held])
+    assert run.plan
+    cause = likely_cause(replace(run, plan=replace(run.plan, nodes=nodes)), LOST)
+    assert (cause.id, "majority" in cause.words) == (name, nodes == NODES)
 
 
 def test_a_single_node_has_no_majority_to_wait_for() -> None:
