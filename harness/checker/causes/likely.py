@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from harness.analysis.operation_context import in_traces
+from harness.analysis.operation_context import culprit_of, in_traces
 from harness.checker.causes import calls, holds, losses, old_data, races, requests, servers, watches
 from harness.checker.causes.transactions import in_single_steps, weaker_than_promised
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
 from harness.core.causes import Cause
+from harness.core.payloads import EMPTY, EMPTY_NOTE
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, Verdict, gravest
@@ -31,9 +32,10 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
     if anomaly is None:
         worst = gravest(record.results)
         return likely_cause(record, worst[1]) if worst else Cause()
+    empty = _empty_value(record, anomaly)
     if crash := record.crash:
         sentences = (incident.sentence for incident in crash.incidents)
-        return Cause(crash.cause, evidence=(f"{crash.cause}.", *sentences, *crash.advice))
+        return Cause(crash.cause, evidence=(f"{crash.cause}.", *sentences, *empty, *crash.advice))
     cause = (
         weaker_than_promised(record, anomaly)
         or _first_breach(record, anomaly)
@@ -43,7 +45,19 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
         or races.race(record, anomaly)
         or _seen_from_outside(record, anomaly)
     )
-    return holds.with_holds(record, anomaly, cause)
+    return holds.with_holds(record, anomaly, replace(cause, evidence=(*empty, *cause.evidence)))
+
+
+def _empty_value(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
+    """A value that has lost its content cannot be told from the one that was written empty."""
+    has_empty = record.plan and any(note.endswith(EMPTY_NOTE) for note in record.plan.notes)
+    if not (has_empty and (read := culprit_of(record, anomaly)) and read.result == EMPTY):
+        return ()
+    words = (
+        f"The value that was read is empty. It is shown as {EMPTY}, because this run writes "
+        f"{EMPTY} as an empty value, but another value may have lost its content."
+    )
+    return (words,)
 
 
 _FROM_OUTSIDE: dict[Rule, str] = {
