@@ -208,7 +208,7 @@ class _Issue:
         if self.plan.simulated or self.plan.runtime == VM:
             yield "This run is deterministic, so every replay has the violation."
         elif self.record.crash:
-            yield f"It needs the crash above. {markdown.code(DATA_FILE)} has the files after it."
+            yield f"It needs the fault above. The last start used {markdown.code(DATA_FILE)}."
         elif not counts or {*self.record.repeats.counts} == {SUITE}:
             yield "This can overstate the rate." if counts else "This is unknown."
 

@@ -9,11 +9,13 @@ import pytest
 from harness import reports
 from harness.core.causes import NEVER_SYNCS
 from harness.core.crash_findings import CRASH_STATES, START_FILE
+from harness.core.payloads import Payloads
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
 from harness.runs.crashes import cases, runner
 from harness.runs.crashes.timeline import READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
+from harness.runs.judge.cause import with_cause
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.store import load_run
@@ -91,6 +93,32 @@ def load(self, load=Store.load):
     return load(self)
 
 Store.add, Store.compact, Store.load = add_alone, compact, load
+"""
+EMPTYING = """
+class Store:
+    value_type = str
+
+    def __init__(self, node):
+        self.folder = pathlib.Path(node.data)
+
+    def read(self, key):
+        return (self.folder / key).read_text() if (self.folder / key).exists() else None
+
+    def write(self, key, value):
+        with open(self.folder / key, "wb", 0) as file:
+            file.write(value.encode())
+            os.fsync(file)
+        os.fsync(os.open(self.folder, os.O_RDONLY))
+"""
+DROPPING = 'Store.compact = lambda self: (self.folder / "sets").unlink()'
+IGNORING = """
+def add(self, key, element, add=Store.add):
+    try:
+        add(self, key, element)
+    except OSError:
+        pass
+
+Store.add = add
 """
 ON_CORES = """
 from dataclasses import replace
@@ -219,3 +247,32 @@ def test_data_outside_the_folder_gives_no_verdict(search):
     record = search("outside")
     assert record.ending.exit_code is ExitCode.INADEQUATE
     assert not figures(record)["tried"]
+
+
+@pytest.mark.parametrize(("reads", "settled"), [((READ,), False), ((), True)])
+def test_a_loss_in_an_action_needs_no_restart(search, monkeypatch, reads, settled):
+    """Without a read in the recording, only crash states show the loss."""
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + DROPPING)
+    monkeypatch.setattr("harness.runs.crashes.lives.BESIDE_WRITES", 0)
+    lives = [(WRITE, STOP), (START, "compact()", *reads)]
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
+    record = search("none", settled=settled)
+    assert causes(record) == ["lost element after compact()"]
+    assert record.ending.exit_code is ExitCode.VIOLATION and not record.faults
+
+
+def test_a_loss_in_a_failed_write_needs_no_crash(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + IGNORING)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
+    record = search("none", {"write": ("full",)}, settled=True)
+    assert causes(record) == ["a failed write of new"]
+    (incident,) = record.crash.incidents
+    assert "ENOSPC" in incident.sentence
+
+
+def test_an_emptied_value_is_called_empty(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + EMPTYING)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
+    monkeypatch.setattr(Payloads, "of", lambda seed: Payloads(seed, 16, 64, has_empty=True))
+    record = with_cause(search("", workload="register", dataset="large", settled=True))
+    assert "read is empty" in record.ending.cause.words

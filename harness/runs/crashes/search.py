@@ -25,7 +25,16 @@ from harness.runs.crashes.cases import (
 from harness.runs.crashes.causes import UNFINISHED, cause_of, severity, signature
 from harness.runs.crashes.description import Outline, described, outline
 from harness.runs.crashes.lives import Server
-from harness.runs.crashes.timeline import END, FIRST_START, READ, START, Life, Timeline
+from harness.runs.crashes.timeline import (
+    END,
+    FIRST_START,
+    LISTEN,
+    READ,
+    START,
+    STOP,
+    Life,
+    Timeline,
+)
 
 MOST_MISSING_SYNCS = 3
 """A system that lacks this many syncs was not made for power losses."""
@@ -91,6 +100,8 @@ class Search:
         self._causes: dict[object, str] = {}
         """The cause of each signature that has failed."""
         self._syncs = True
+        self._begin = 0
+        """The position at which the recording begins."""
 
     async def record(self, later: list[tuple[str, ...]], is_late: Callable[[], bool]) -> None:
         """Carries out the lives of the recording, and lists the cases of those that pass.
@@ -98,7 +109,7 @@ class Search:
         A slow server gets only two lives, so that time is left for their states.
         """
         server, first = self.server, self.recording[0]
-        begin = (await server.carry_out(first, patient=True)).first
+        self._begin = begin = (await server.carry_out(first, patient=True)).first
         ready = first.ready_position()
         self._syncs = any(change.verb in ("sync", "writeback") for change in first.files[ready:])
         last = first
@@ -108,6 +119,8 @@ class Search:
                 last = await server.live(last, life, f"recording {number}", patient=True)
                 self.recording += [] if last.failure else [last]
         if last.failure and last.failure.result.verdict is Verdict.INVALID:
+            if last.parent and await self._passes_again():
+                last = await self._without_faults(last) or last
             self._keep(last, await self._describe(last))
         elif last.failure:
             self.tally.obstacle = last.failure.result.reason
@@ -129,14 +142,16 @@ class Search:
 
         Otherwise the system remembers later writes, and each state would look like a violation.
         """
-        first = self.recording[0]
-        again = await self._try(Case(first, (Life(CrashState(END), (START, READ)),)), patient=True)
-        if again.failure or len(first.files) == ready:
+        if not await self._passes_again() or len(self.recording[0].files) == ready:
             self.tally.obstacle = (
                 "the system keeps data outside its data folder, so it cannot return to an earlier "
                 "state. Put all its files into {data} or --data, or pass --nemesis kill"
             )
         return not self.tally.obstacle
+
+    async def _passes_again(self) -> bool:
+        case = Case(self.recording[0], (Life(CrashState(END), (START, READ)),))
+        return not (await self._try(case, patient=True)).failure
 
     async def _states(self, timeline: Timeline, since: int, until: int) -> list[CrashState]:
         server, offset = self.server, timeline.offset
@@ -235,7 +250,10 @@ class Search:
         assert last.failure
         if not _is_violation(last):
             return last.failure.result.reason
-        if (cause := self._causes.get(seen := signature(last))) is None:
+        seen = signature(last)
+        if seen not in self._causes and (plain := await self._without_faults(last)):
+            self._causes[seen] = self._keep(plain, outline(plain))
+        if (cause := self._causes.get(seen)) is None:
             # The disk keeps only the logs of the latest case, and a failure may not repeat.
             proven = (last, await self._describe(last)) if last.failure.is_certain else None
             mildest, last = await self._mildest(case, last)
@@ -253,6 +271,21 @@ class Search:
         self.tally.failed[cause] += 1
         return ""
 
+    async def _without_faults(self, last: Timeline) -> Timeline | None:
+        """Makes the steps of all lives in one first life. Returns it if it has wrong data too."""
+        if not _has_wrong_data(last) or self._is_overdue():
+            return None
+        steps: list[tuple[int, str]] = []
+        for lived in last.lineage():
+            steps = [step for step in steps if step[0] < lived.cut_ns] + lived.steps
+        calls = (step for _, step in steps if step not in (START, LISTEN, STOP))
+        life, first = Life(CrashState(self._begin), (START, *calls)), self.recording[0]
+        await self.server.disk.return_to(first.node, first.log, life.state, ())
+        plain = Timeline(life, "without faults", first.node, first.threads)
+        plain.origin_ns, plain.offset = first.origin_ns, self._begin + 1
+        await self.server.carry_out(plain, patient=True)
+        return plain if _has_wrong_data(plain) else None
+
     async def _mildest(self, case: Case, last: Timeline) -> tuple[Case, Timeline]:
         """Replaces each crash by the one that assumes least and still fails."""
         lived = last.lineage()[len(case.base.lineage()) :]
@@ -264,10 +297,14 @@ class Search:
                 if _is_violation(result := await self._try(other)):
                     case, last = other, result
                     break
-        if len(lived) > 1:  # An orderly restart may do in the place of the first crash.
-            life = replace(case.lives[0], state=CrashState(END))
-            other = Case(self.recording[0], (life, *case.lives[1:]))
-            if not life.error and _is_violation(result := await self._try(other)):
+        if len(lived) > 1:
+            if (life := case.lives[0]).error:  # A read may show its harm without a crash.
+                steps = (*(step for step in life.steps if step != STOP), READ)
+                other = Case(case.base, (replace(life, steps=steps),))
+            else:  # An orderly restart may do in the place of the first crash.
+                life = replace(life, state=CrashState(END))
+                other = Case(self.recording[0], (life, *case.lives[1:]))
+            if _is_violation(result := await self._try(other)):
                 return other, result
         return case, last
 
@@ -318,6 +355,11 @@ class Search:
         before = len(self._queue)
         self._queue.remove(is_known)
         self.tally.skipped += before - len(self._queue)
+
+
+def _has_wrong_data(timeline: Timeline) -> bool:
+    failure = timeline.failure
+    return bool(failure and failure.result.checker != LIVENESS and _is_violation(timeline))
 
 
 def _is_violation(timeline: Timeline) -> bool:
