@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Protocol
 
 from harness.analysis.replicas import SETTLED_NS
-from harness.analysis.service import services
+from harness.analysis.service import owed_reads, services
 from harness.core import findings
 from harness.core.aims import NEEDS_DISKS
 from harness.core.calls import CALLS, TrapsCalls
@@ -308,7 +308,8 @@ async def conduct(
                     again = ServesAgain(
                         run.client, injector, run.workload, plan.spec, starvation, since_ns
                     )
-                    recording.liveness = await again.result(recording.liveness, expected)
+                    owed = await style.compute(owed_reads, journal.operations, plan.spec)
+                    recording.liveness = await again.result(recording.liveness, expected, owed)
                 wrong = await alone.repeat(journal.operations) if alone else ()
                 recording.rehearsal = [*recording.rehearsal, *wrong]
             if processes is not None:

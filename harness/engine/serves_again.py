@@ -3,24 +3,30 @@
 A cluster can be ready and still take no writes. If the end of the load does not show that reads and
 writes work, further calls try them. They follow the final reads and are not recorded, because
 an earlier write could hide the loss of another one.
+
+Reads of new keys can work while older data is unreadable, so failed final reads are repeated too.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import cycle
+from statistics import median
 
-from harness.analysis.service import LEAST_CALLS, Service, services
+from harness.analysis.crash_log import quoted
+from harness.analysis.service import LEAST_CALLS, READ, Service, services
 from harness.core import findings
 from harness.core.cluster import Supervised
-from harness.core.operations import FIRST_FINAL, Call, Completion, Outcome
+from harness.core.columns import FOREVER
+from harness.core.operations import FIRST_FINAL, PLAIN_READS, Call, Completion, Operation, Outcome
 from harness.core.plan import RunSpec
 from harness.core.protocols import Workload
 from harness.core.run import RunRecord
 from harness.core.services import called_nodes
-from harness.core.units import SECOND, show_ms
+from harness.core.units import MILLISECOND, SECOND, show_ms
+from harness.core.values import Value, show
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine.clients import MakeClient, perform
 from harness.engine.injection import Injector
@@ -36,6 +42,10 @@ DRAWS = 1000
 """After this number of other calls in a row, a workload has no more calls of the wanted kind."""
 TRIED = "further_calls"
 """The figure with the number of calls after the final reads."""
+MOST_KEYS = 3
+"""How many failed final reads are repeated."""
+PROMPT_NS = 50 * MILLISECOND
+"""An error is no time-out if it comes within this time, or as fast as a usual answer."""
 
 
 @dataclass(slots=True)
@@ -49,12 +59,18 @@ class ServesAgain:
     starvation: Starvation
     since_ns: int
     _tried: int = 0
+    _changed: set[Value] = field(default_factory=set)
 
-    async def result(self, ready: CheckResult, expected: Sequence[Service]) -> CheckResult:
-        """The result of ``liveness`` for a cluster that is ``ready``."""
+    async def result(
+        self, ready: CheckResult, expected: Sequence[Service], owed: Sequence[Operation]
+    ) -> CheckResult:
+        """The result of ``liveness`` for a cluster that is ``ready``, and has ``owed`` reads."""
         for service in expected:
             if errors := await self._unserved(service):
                 return await self._failure(service.kind, errors)
+        for read in [read for read in owed if read.call.key not in self._changed][:MOST_KEYS]:
+            if errors := await self._unreadable(read):
+                return await self._failure(READ, errors, f" of the key {show(read.call.key)}")
         return replace(ready, figures={**ready.figures, TRIED: self._tried})
 
     async def _unserved(self, service: Service) -> dict[str, str]:
@@ -83,40 +99,78 @@ class ServesAgain:
             await asyncio.sleep(PAUSE_S if errors else 0)
         return {}
 
+    async def _unreadable(self, read: Operation) -> dict[str, str]:
+        """Repeats a read for the time of a recovery. Returns the errors if all nodes refuse it.
+
+        Drivers report their own time-outs as errors, so most errors must come promptly.
+        """
+        journal, cluster = self.injector.journal, self.injector.cluster
+        usual_ns = median(
+            (done.end or done.start) - done.start
+            for done in journal.operations
+            if done.call == read.call and done.outcome is Outcome.OK
+        )
+        prompt_ns = min(max(PROMPT_NS, usual_ns), self.spec.operation_timeout_s * SECOND / 2)
+        until_ns = read.start + self.spec.recovery_timeout_s * SECOND
+        errors: dict[str, str] = {}
+        rounds = slow_rounds = 0
+        while self.spec.recovery_timeout_s and (rounds < LEAST_CALLS or journal.now() <= until_ns):
+            tries = Journal()
+            for node in called_nodes(cluster):
+                done = await self._ask(node, read.call, tries)
+                if done.outcome is Outcome.OK:
+                    return {}
+                errors[node] = quoted((done.error or "no answer").partition("\n")[0])
+            rounds += 1
+            slow_rounds += any(
+                (one.end or FOREVER) - one.start > prompt_ns for one in tries.operations
+            )
+            if slow_rounds > max(1, rounds / 2):
+                return {}
+            await asyncio.sleep(PAUSE_S)
+        # The check ``crashes`` judges a server that has exited meanwhile.
+        states = {(await cluster.processes.state(node)).state for node in cluster.nodes}
+        return {} if "gone" in states else errors
+
     def _calls(self, service: Service) -> Iterator[Call]:
         """New calls, because a system may refuse a repeated one. A script has only failed ones."""
         if isinstance(self.workload, Scripted):
             failed = (it.call for it in service.calls if it.outcome is not Outcome.OK)
             yield from cycle(filter(service.is_telling, failed))
             return
-        skipped = 0
+        skipped, tried = 0, set[Value]()
         for thread in cycle(range(self.spec.concurrency)):
             call = self.workload.next(thread)
             if call is None or skipped > DRAWS:
                 return
-            if service.is_telling(call):
+            # Prefers other keys, because the answer for one key may have outgrown a limit.
+            is_repeated = call.f in PLAIN_READS and call.key in tried and skipped < DRAWS / 2
+            if service.is_telling(call) and not is_repeated:
+                tried.add(call.key)
                 skipped = 0
                 yield call
             else:
                 skipped += 1
                 self.workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
 
-    async def _ask(self, node: str, call: Call) -> Completion:
+    async def _ask(self, node: str, call: Call, journal: Journal | None = None) -> Completion:
+        if call.function.changes:
+            self._changed.add(call.key)
         self._tried += 1
         process = FIRST_PROCESS + self._tried
         client = self.make_client(self.injector.cluster, node, process)
         try:
             timeout_s = self.spec.operation_timeout_s
-            done = await perform(Journal(), client, process, node, call, timeout_s)
+            done = await perform(journal or Journal(), client, process, node, call, timeout_s)
         finally:
             await client.close()
         self.workload.ended(call, done)
         return done
 
-    async def _failure(self, kind: str, errors: dict[str, str]) -> CheckResult:
+    async def _failure(self, kind: str, errors: dict[str, str], of_key: str = "") -> CheckResult:
         first, some = next(iter(errors)), len(errors) < len(called_nodes(self.injector.cluster))
         what = f"{', '.join(errors)} served no" if some else "no node served a"
-        problem = f"{what} {kind} ({first}: {errors[first]})"
+        problem = f"{what} {kind}{of_key} ({first}: {errors[first]})"
         now, processes = self.injector.journal.now(), self.injector.cluster.processes
         words = f"{show_ms(now - self.since_ns)} after the load, {problem}"
         excuse = await processes.disturbance() if isinstance(processes, Supervised) else None

@@ -11,14 +11,25 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.analysis.service import owed_reads
 from harness.checker.checks.eventual import EventualCheck
 from harness.core import findings
 from harness.core.errors import NodeFailure
 from harness.core.faults import FaultSpec, FaultStep
-from harness.core.operations import MISMATCH, OR_PEER, Completion, History, Outcome
+from harness.core.operations import (
+    FIRST_FINAL,
+    MISMATCH,
+    OR_PEER,
+    Call,
+    Completion,
+    History,
+    Operation,
+    Outcome,
+)
 from harness.core.outcome import RunOutcome
 from harness.core.plan import Plan, RunSpec
 from harness.core.protocols import Evidence, Limits, WorkloadOptions
+from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.units import SECOND
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
 from harness.engine import PreparedRun, conduct, overload
@@ -97,6 +108,7 @@ def run(store, fault=None, seconds=(4, 6), who="one", **options):
     workload = kind(random.Random(1), WorkloadOptions(NODES, spec.concurrency))
     nemeses = {fault: plugins.nemesis(fault)} if fault else {}
     prepared = PreparedRun(plan, SimpleNamespace(provision=provision), store, workload, nemeses)
+    prepared = replace(prepared, on_load=getattr(store, "on_load", None))
     events: list[object] = []
     done = fakes.run(conduct(prepared, Path(), "id", (events.append,)))
     operations = [it.operation for it in events if hasattr(it, "operation")]
@@ -143,6 +155,104 @@ def test_a_new_leader_without_clients_is_no_outage():
     store = Store(lambda node, _, s: node != ("n1" if s < 5 else "n3"), ERRS)
     done = run(store, concurrency=2)
     assert (done.liveness.verdict, done.outages.verdict) == (Verdict.VALID, Verdict.VALID)
+
+
+class BadKey(Store):
+    """Reads of the first key fail at ``nodes`` during ``seconds``, each after ``delay_s``."""
+
+    def __init__(self, seconds=(6, 999), nodes=NODES, delay_s=0.01):
+        super().__init__()
+        self.seconds, self.nodes, self.delay_s = seconds, nodes, delay_s
+
+    def client(self, cluster, node, process):
+        healthy = super().client(cluster, node, process)
+
+        async def answer(call):
+            is_due = self.seconds[0] <= asyncio.get_running_loop().time() < self.seconds[1]
+            if not (is_due and call == Call("read", "k1") and node in self.nodes):
+                return await healthy.invoke(call, 5)
+            await asyncio.sleep(self.delay_s)
+            return Completion(REFUSES, error="bad block")
+
+        return ScriptedClient(answer)
+
+
+@pytest.mark.parametrize("fault", [None, "kill"])
+def test_a_key_that_stays_unreadable_is_a_violation(fault):
+    (anomaly,) = run(BadKey(), fault, time_limit_s=8).liveness.anomalies
+    assert "no node served a read of the key k1 (n1: bad block)" in anomaly.sentence
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        pytest.param({"seconds": (6, 35)}, id="recovers in time"),
+        pytest.param({"seconds": (0, 999)}, id="never worked"),
+        pytest.param({"nodes": NODES[:2]}, id="one node has it"),
+        pytest.param({"delay_s": 0.1}, id="time-out of the driver"),
+        pytest.param({"delay_s": 99}, id="no answer"),
+    ],
+)
+def test_other_failures_of_a_key_are_no_violation(options):
+    assert run(BadKey(**options), time_limit_s=8).liveness.verdict is Verdict.VALID
+
+
+def test_a_set_that_outgrows_a_limit_is_no_violation():
+    class Limited(Store):
+        def client(self, cluster, node, process):
+            async def answer(call):
+                await asyncio.sleep(0.01)
+                elements = self.data.setdefault(call.key, set())
+                if call.f == "add":
+                    elements.add(call.value)
+                elif len(elements) > 5:
+                    return Completion(REFUSES, error="too large")
+                return Completion(Outcome.OK, tuple(elements))
+
+            return ScriptedClient(answer)
+
+    done = run(Limited(), workload="set", time_limit_s=2, recovery_timeout_s=1)
+    assert done.liveness.verdict is Verdict.VALID
+
+
+def test_an_unreadable_key_needs_a_calm_machine(monkeypatch):
+    monkeypatch.setattr(overload, "_runnable_tasks", lambda: 10**6)
+    assert run(BadKey(), time_limit_s=8).liveness.verdict is Verdict.UNKNOWN
+
+
+def test_a_server_may_refuse_a_key_that_a_fault_has_damaged():
+    class Damaged(BadKey):
+        def on_load(self, load):
+            load.injector.claims.of(MAY_EXIT_LATER).take("F1", ("n2",))
+
+    assert run(Damaged(), "kill", time_limit_s=8).liveness.verdict is Verdict.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("steps", "options", "is_owed"),
+    [
+        ([("write", 1), ("read", 1), ("write", 2)], {}, True),
+        ([("write", 1), ("read", 1), ("write", 2)], {"dataset": "large"}, False),
+        ([("write", 1), ("read", 1)], {"dataset": "large"}, True),
+        ([("write", 1), ("read", 1), ("write", None)], {}, False),
+        ([("write", 1), ("read", 1), ("delete", None)], {}, False),
+        ([("write", 1, ERRS), ("read", 1)], {}, False),
+        ([("read", None), ("write", 1)], {}, False),
+        ([("add", 1), ("read", (1,)), ("add", 2, REFUSES)], {}, True),
+        ([("add", 1), ("read", (1,)), ("add", 2)], {}, False),
+        ([("add", 1), ("add", 2, ERRS), ("read", (1,))], {}, False),
+        ([("add", 1), ("add", 2), ("read", (1,))], {"promise": "eventual"}, False),
+    ],
+)
+def test_a_read_may_fail_if_its_data_may_be_absent_or_larger(steps, options, is_owed):
+    def operation(at, f, value, outcome=Outcome.OK):
+        given, result = (None, value) if f == "read" else (value, None)
+        end = None if outcome is ERRS else 2 * at + 1
+        return Operation(at, at, Call(f, "k", given), outcome, 2 * at, end, result)
+
+    load = [operation(at, *step) for at, step in enumerate(steps)]
+    final = operation(FIRST_FINAL, "read", None, REFUSES)
+    assert bool(owed_reads([*load, final], RunSpec(**options))) is is_owed
 
 
 def outage(_node, _writes, seconds):
