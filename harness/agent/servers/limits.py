@@ -254,7 +254,8 @@ def why_no_cgroups() -> str | None:
     for controller in _FILES:
         try:
             parent = cgroups.nearest_parent(cgroups.group_of(controller, "self"), controller)
-            group = parent / f"{PREFIX}probe-{os.getpid()}"
+            # Agents in different pid namespaces can have the same process id.
+            group = parent / f"{PREFIX}probe-{os.urandom(4).hex()}"
             group.mkdir()
             try:
                 if controller == "cpu":
