@@ -24,8 +24,6 @@ OUTLIER_BYTES = 16
 change their method, for example 4 KB in one of 16 values, and 64 KB in one of 64."""
 EMPTY = 3
 """The number that a third of the seeds write as an empty value."""
-EMPTY_NOTE = f", and the value {EMPTY} is empty"
-"""The end of a note in the plans of these seeds. Stored runs are recognised by it."""
 ELEMENT_SHARE = 1 / 32
 """Elements of sets and lists are smaller, because each read returns all of them."""
 
@@ -71,7 +69,7 @@ class Payloads:
         return number
 
     def __str__(self) -> str:
-        empty = EMPTY_NOTE if self.has_empty else ""
+        empty = f", and the value {EMPTY} is empty" if self.has_empty else ""
         return f"values have about {self.typical:,} and at most {self.largest:,} bytes{empty}"
 
 

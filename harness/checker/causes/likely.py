@@ -16,7 +16,7 @@ from harness.checker.causes.transactions import in_single_steps, weaker_than_pro
 from harness.checker.explain.doubts import doubts
 from harness.core import causes, findings
 from harness.core.causes import Cause
-from harness.core.payloads import EMPTY, EMPTY_NOTE
+from harness.core.payloads import EMPTY, LARGE, Payloads
 from harness.core.run import RunRecord
 from harness.core.units import show_ms
 from harness.core.verdict import Anomaly, Verdict, gravest
@@ -50,12 +50,13 @@ def likely_cause(record: RunRecord, anomaly: Anomaly | None = None) -> Cause:
 
 def _empty_value(record: RunRecord, anomaly: Anomaly) -> tuple[str, ...]:
     """A value that has lost its content cannot be told from the one that was written empty."""
-    has_empty = record.plan and any(note.endswith(EMPTY_NOTE) for note in record.plan.notes)
+    spec = record.plan.spec if record.plan else None
+    has_empty = spec and spec.dataset == LARGE and not spec.sql and Payloads.of(spec.seed).has_empty
     if not (has_empty and (read := culprit_of(record, anomaly)) and read.result == EMPTY):
         return ()
     words = (
-        f"The value that was read is empty. It is shown as {EMPTY}, because this run writes "
-        f"{EMPTY} as an empty value, but another value may have lost its content."
+        f"If the client takes bytes or text, {EMPTY} stands for an empty value in this run. "
+        "So another value may have lost its content."
     )
     return (words,)
 
