@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from fnmatch import fnmatch
 from pathlib import Path
 
-from benchmarks.published.catalogue import LISTS, SYSTEMS, Version, bugs
+from benchmarks.published.catalogue import LISTS, SYSTEMS, Version, bugs, tuned_bugs
 from benchmarks.published.suite import RESULT, search
 from benchmarks.published.table import Table
 from harness.core.errors import HarnessError
@@ -39,7 +39,8 @@ def main() -> None:
     parser.add_argument("--write", action="store_true", help="Write the table into the docs.")
     given = parser.parse_args()
     is_blind = given.list != SYSTEMS.name
-    table = Table([*bugs(LISTS[given.list])], given.out.absolute() / given.list)
+    listed = [*bugs(LISTS[given.list])] if is_blind else tuned_bugs()
+    table = Table(listed, given.out.absolute() / given.list)
     affected = [bug.affected for bug in table.bugs]
     fixed = [bug.fixed for bug in table.bugs if bug.fixed]
     versions = dict.fromkeys([*affected, *fixed])

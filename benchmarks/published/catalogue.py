@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 SYSTEMS = Path(__file__).with_name("systems")
-"""The bugs that the harness was tuned on."""
+"""The bugs that the harness was tuned on from the start."""
 LISTS = {folder.name: folder for folder in (SYSTEMS, *sorted(SYSTEMS.parent.glob("blind-*")))}
 
 
@@ -32,7 +32,8 @@ class Version:
     @property
     def name(self) -> str:
         config = "" if self.config == "harness.toml" else f"-{Path(self.config).stem}"
-        return f"{self.folder.name}{config}@{self.number}"
+        source = "" if self.folder.parent == SYSTEMS else f"+{self.folder.parent.name}"
+        return f"{self.folder.name}{config}@{self.number}{source}"
 
 
 @dataclass(frozen=True)
@@ -46,6 +47,7 @@ class Bug:
         documented: whether the vendor documents this behaviour, so that it does not count.
         confirmed_by: for a bug without a report, the script that shows it without the harness.
         needs: what the harness would need to find the bug.
+        tuned: for a bug of a blind list, whether the harness has since learnt from it.
     """
 
     system: str
@@ -60,6 +62,7 @@ class Bug:
     documented: bool = False
     confirmed_by: str = ""
     needs: str = ""
+    tuned: bool = False
 
     def is_in(self, version: Version) -> bool:
         origins = (self.affected.origin, *self.also_in)
@@ -75,3 +78,12 @@ def bugs(systems: Path = SYSTEMS) -> Iterator[Bug]:
             for key in entry.keys() & {"affected", "fixed"}:
                 entry[key] = Version(path.parent, config, entry[key], drivers)
             yield Bug(file["system"], **entry)
+
+
+def tuned_bugs() -> list[Bug]:
+    """The bugs that the harness was tuned on. Blind lists keep theirs, to document their scores."""
+    learnt = [bug for folder in LISTS.values() for bug in bugs(folder) if bug.tuned]
+    versions = {bug.affected for bug in learnt}
+    others = (bug for folder in LISTS.values() for bug in bugs(folder) if bug.confirmed_by)
+    tuned = [*bugs(), *learnt, *(bug for bug in others if bug.affected in versions)]
+    return sorted(tuned, key=lambda bug: bug.system.lower())
