@@ -30,7 +30,15 @@ WRITES = (forms.UPDATE_INSERT, forms.INSERT_UPDATE, forms.MERGE)
 READS = (LOCKING_READS, WRITING_READS, SLOW_READS)
 OF_FORMS = (*WRITES, forms.DELETE_INSERT, *forms.GUARDS, *READS, SAVEPOINTS, SCANS, INDEXES)
 NAMES = (*OF_FORMS, TABLES, FRESH_TABLES, WIDE_ROWS, SHORT_KEYS, SLOW)
-"""The values of ``--sql-variety``."""
+"""The values of ``--sql-variety`` that a run must be able to use."""
+_OF_DATA = NAMES[len(OF_FORMS) :]
+GROUPS = {
+    "all-searches": (SCANS, INDEXES, SLOW_READS, *_OF_DATA),
+    "all-locks": (LOCKING_READS, WRITING_READS, *_OF_DATA),
+    "all-writes": (*WRITES, forms.DELETE_INSERT, *forms.GUARDS, SAVEPOINTS, *_OF_DATA),
+    "all": NAMES,
+}
+"""Values that stand for those of their names that are possible."""
 
 PERIOD = 48
 """A period lasts until the workload has used this number of new keys."""
@@ -53,9 +61,9 @@ def wanted(names: Collection[str], model: str | None, level: str) -> frozenset[s
         UsageError: a name is unknown.
     """
     for name in names:
-        if name not in ("all", *NAMES):
-            raise unknown("--sql-variety", name, ("all", *NAMES))
-    found = frozenset(NAMES if "all" in names else names)
+        if name not in (*GROUPS, *NAMES):
+            raise unknown("--sql-variety", name, (*sorted(GROUPS), *NAMES))
+    found = frozenset(member for name in names for member in GROUPS.get(name, (name,)))
     if model == CLOSED_PREDICATE:  # A predicate must find all rows, and its keys are always new.
         return found - {TABLES, FRESH_TABLES, SHORT_KEYS}
     if model == LIST_APPEND:

@@ -9,13 +9,14 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import chain, product, zip_longest
+from itertools import chain, cycle, product, zip_longest
 from math import inf
 from typing import Any
 
 from harness.core.aims import EACH
 from harness.core.causes import NEVER_SYNCS, NOT_ON_DISK
 from harness.core.fault_names import BUILT_IN, fault_name, parse_fault
+from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.payloads import LARGE, SMALL
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.points import CRASH_POINT, searches_states
@@ -27,11 +28,14 @@ from harness.runs.plan import plugins
 from harness.runs.plan.all_faults import can_damage, suits_services
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
+from harness.runs.plan.system import ClientKind
 from harness.runs.plan.workload import filling_share
 from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
 from harness.runs.search.swarm import TRANSACTIONS, swarm
 from harness.runs.series.themes import (
     BACKGROUND_RATE,
+    FIRST_HOLDS,
+    HOLDS,
     LEVEL_TURNS,
     LOSSES,
     QUIET,
@@ -42,6 +46,7 @@ from harness.runs.series.themes import (
     THEMES,
     Theme,
 )
+from harness.sql.variety import GROUPS
 from harness.suites.campaign import Combination, RunSummary, Suite
 
 LENGTHS = (1, 1, 1, 2, 1, 4)
@@ -84,6 +89,8 @@ class Explorer:
         self._is_diskless = self._never_syncs = False
         self._failing_at_once: set[str] = set()
         """The workloads that have ended a run before its first fault. Others get the faults."""
+        self._sql_groups: dict[str, Iterator[str]] = {}
+        """At a level that has failed, the forms of SQL take turns, so that none hides another."""
         self._thin_searches = 0
         """Each search that has tried too few crash states triples the time of the next ones."""
         self._power_losses = 0.0
@@ -138,6 +145,8 @@ class Explorer:
         is_early = run.exit_code is ExitCode.VIOLATION and not run.faults
         if is_early and spec.nemeses and spec.dataset == SMALL:
             self._failing_at_once.add(spec.workload)
+        if self._can.system.client is ClientKind.SQL and {*run.found_by} & {*ISOLATION_LEVELS}:
+            self._sql_groups.setdefault(self._level(spec), cycle(GROUPS))
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
         if searches_states(spec):
             states = sum(run.points.get(CRASH_POINT, {}).values())
@@ -171,6 +180,9 @@ class Explorer:
             self._can.workloads.remove(spec.workload)  # The client has a mistake.
         return True
 
+    def _level(self, spec: RunSpec) -> str:
+        return spec.isolation or self.first.spec.isolation
+
     def _give_up(self, spec: RunSpec, reason: str) -> bool:
         """Stops choosing an unusual size or level that has never worked, if the spec has one."""
         for name, values in self._choices().items():
@@ -192,7 +204,10 @@ class Explorer:
             untried = untried.intersection(can.levels) - {spec.isolation}
             if not (can.chooses_faults and can.workloads and 1 in can.sizes):
                 continue
-            shares = {theme: both[can.sizes == [1]] for theme, both in SEARCHES.items()}
+            is_simple = can.sizes == [1] and len(can.levels) == 1
+            shares = {theme: both[is_simple] for theme, both in SEARCHES.items()}
+            if turns[HOLDS] >= FIRST_HOLDS:
+                shares[HOLDS] /= 2
             for theme, share in shares.items():
                 behind_s[theme] += spec.time_limit_s * share / (1 - sum(shares.values()))
                 factor = 3**self._thin_searches if theme is STATES else 1
@@ -276,6 +291,8 @@ class Explorer:
         is_due = has_failed and spec.nemeses and not turns[theme] % 2
         if is_due and not (can.system.simulated or can.system.refusal("power")):
             spec = unless_given(spec, settled=True)
+        if self._sql_groups and (groups := self._sql_groups.get(self._level(spec))):
+            spec = unless_given(spec, sql_variety=(next(groups),))
         turns.update((workload, theme, (theme, workload)))
         self._large_turns[workload] += spec.dataset == LARGE
         return spec
@@ -355,5 +372,7 @@ def _combination(spec: RunSpec) -> Combination:
     plan, usual = prepare(spec).plan, RunSpec(nodes=0)
     chosen = (it for it in _SHOWN if it not in spec.given)
     values = {it: getattr(spec, it) for it in chosen if getattr(spec, it) != getattr(usual, it)}
+    if "sql_variety" not in spec.given and spec.sql_variety != usual.sql_variety:
+        values["sql_variety"] = ",".join(spec.sql_variety)
     words = (f"{FLAGS[name][2:]}={it}".removesuffix(".0") for name, it in values.items())
     return Combination(replace(plan.spec, runtime=plan.runtime), " ".join(words))

@@ -59,11 +59,14 @@ Each level comes early. At read committed, only lists show a conditional write t
 """
 
 STATES = Theme("crash:every", 30, LOSSES, nodes=1)
-SEARCHES = {STATES: (0.2, 0.4), Theme("pause:threads", 30, LOSSES, rate=500.0, nodes=1): (0.1, 0.3)}
+HOLDS = Theme("pause:threads", 30, LOSSES, rate=500.0, nodes=1)
+SEARCHES = {STATES: (0.15, 0.4), HOLDS: (0.05, 0.3)}
 """These visit the fault points of one node, and have a turn whenever they are behind their share.
 
-The first share of the time applies if the system can have more nodes, and the second if it cannot.
+The first share of the time applies if there are also clusters or isolation levels to test.
 """
+FIRST_HOLDS = 3
+"""After this number of turns, holds get half their share, because they find fewer bugs."""
 
 BACKGROUND_RATE = 1 / 8
 """A factor for the rates if the system works in the background. Each call then starts jobs."""
@@ -91,19 +94,19 @@ SERVICE_THEMES = (
 THEMES = (
     Theme("all", 20, LOSSES),
     QUIET,
-    Theme("restart,snapshot,kill", 40, LOSSES, is_large=True),
+    Theme("restart,snapshot,kill", 40, LOSSES, nodes=1, is_large=True),
     Theme("power:all,snapshot", 10, LOSSES, "brutal", nodes=1),
     Theme("pause:leader", 20, READS),
     Theme("crash", 25, LOSSES, rate=300.0),
     Theme("kill:all,partition:one", 25, LOSSES, "brutal"),
-    Theme("crash:every", 25, LOSSES, rate=300.0),
+    Theme("laggard:snapshot-crash", 40, LOSSES),
     Theme("snapshot", 10, STREAMS, "brutal"),
     Theme("disk:lost-sync", 10, LOSSES, "brutal", nodes=1),
-    Theme("late:leader", 30, READS),
-    Theme("awkward-clients", 15, LOSSES, "brutal"),
-    Theme("laggard:snapshot-crash", 25, LOSSES, is_large=True),
-    Theme("disk:full", 15, LOSSES, "brutal"),
     Theme("laggard:snapshot", 25, STREAMS),
+    Theme("late:leader", 30, READS),
+    Theme("disk:full", 15, LOSSES, "brutal"),
+    Theme("awkward-clients", 15, LOSSES, "brutal"),
+    Theme("crash:every", 25, LOSSES, rate=300.0),
     Theme("awkward-clients:stop-reading,snapshot", 25, WATCHES, "brutal", 500.0, 1, is_large=True),
     Theme("crash:kill", 25, LOSSES, rate=300.0, is_large=True),
     Theme("partition,clock", 20, READS),

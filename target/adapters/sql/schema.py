@@ -43,8 +43,8 @@ class Schema:
         """Raises UsageError if ``--sql-variety`` has an unknown name."""
         self._options = options
         self.wanted = variety.wanted(options.sql_variety, options.model, options.isolation)
-        # Narrow rows share their pages, which shows other bugs. So 'all' leaves it to the seed.
-        if "all" in options.sql_variety and derive(options.seed, "sql/wide").random() < 0.5:
+        # Narrow rows share their pages, which shows other bugs. So a group leaves it to the seed.
+        if derive(options.seed, "sql/wide").random() < 0.5:
             self.wanted -= {variety.WIDE_ROWS}.difference(options.sql_variety)
         is_large = options.dataset == LARGE and options.application is None
         self._payloads = Payloads.of(options.seed) if is_large else None
@@ -108,7 +108,7 @@ class Schema:
         names = self.wanted.difference(variety.OF_FORMS).union(accepted.values())
         if not any(it.secondary for it in tables):
             names -= {variety.INDEXES}
-        if missing := {*self._options.sql_variety} - names - {"all"}:
+        if missing := {*self._options.sql_variety} - names - {*variety.GROUPS}:
             raise UsageError(
                 f"Workload {self._options.workload} cannot use {', '.join(sorted(missing))} with "
                 f"this {session.dialect.title} at {level}. Change --sql-variety."

@@ -15,6 +15,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.search.repertoire import Repertoire
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
+from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suites.campaign import RunSummary
 
 pytestmark = pytest.mark.netns  # Runs are only planned, but that asks the machine.
@@ -291,3 +292,32 @@ def test_crash_states_come_early_and_keep_their_share_after_findings(client, ser
     assert searches_states(specs[1])
     assert searched_s / sum(spec.time_limit_s for spec in specs) == pytest.approx(share, abs=0.1)
     assert {spec.nodes for spec in specs if spec.nemeses == ("crash:every",)} == sizes
+
+
+@pytest.mark.parametrize(
+    ("options", "found_by", "groups"),
+    [
+        ({}, "serializable", {*GROUPS}),
+        ({}, "liveness", {"all"}),
+        ({"sql_variety": "merge"}, "serializable", {"merge"}),
+    ],
+)
+def test_the_forms_of_sql_take_turns_at_a_level_that_has_failed(options, found_by, groups):
+    explorer = Explorer(spec_from({"sql": "postgresql://127.0.0.1/shop", **options}), 600)
+    first = explorer.first.spec
+    explorer.counts(RunSummary(first, "", ExitCode.VIOLATION, "", found_by=(found_by,)))
+    specs = [made.spec for made in islice(explorer.combinations(), 12)]
+    failed = [spec for spec in specs if spec.isolation == "serializable"]
+    assert {name for spec in failed for name in spec.sql_variety} == groups
+    assert {spec.sql_variety for spec in specs if spec not in failed} == {first.sql_variety}
+
+
+def test_each_form_of_sql_is_in_one_group():
+    parts = [names for group, names in GROUPS.items() if group != "all"]
+    assert all(sum(form in names for names in parts) == 1 for form in OF_FORMS)
+
+
+def test_a_cluster_installs_snapshots_within_five_minutes_of_load(client):
+    specs = chosen(server=CLUSTER, client=client())
+    place = [spec.asked_nemeses for spec in specs].index(("laggard:snapshot-crash",))
+    assert sum(spec.time_limit_s for spec in specs[: place + 1]) <= 300
