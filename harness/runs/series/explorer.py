@@ -89,10 +89,11 @@ class Explorer:
         self._is_diskless = self._never_syncs = False
         self._failing_at_once: set[str] = set()
         """The workloads that have ended a run before its first fault. Others get the faults."""
-        self._sql_groups: dict[str, Iterator[str]] = {}
-        """At a level that has failed, the forms of SQL take turns, so that none hides another."""
+        self._failed_levels: set[str] = set()
+        """There, the groups of SQL forms take turns, so that no form hides the bug of another."""
+        self._sql_groups = defaultdict[object, Iterator[str]](lambda: cycle(GROUPS))
         self._thin_searches = 0
-        """Each search that has tried too few crash states triples the time of the next ones."""
+        """After each search with too few crash states, searches are longer and have less share."""
         self._power_losses = 0.0
         """How many runs have lost data in a power loss, unless one has survived it."""
         application = self._can.system.application
@@ -143,10 +144,12 @@ class Explorer:
         if self._can.chooses_faults:
             self._learn_syncs(run)
         is_early = run.exit_code is ExitCode.VIOLATION and not run.faults
-        if is_early and spec.nemeses and spec.dataset == SMALL:
+        is_sql = self._can.system.client is ClientKind.SQL
+        is_anomaly = is_sql and not {*run.found_by}.isdisjoint(ISOLATION_LEVELS)
+        if is_anomaly and self._level(spec) not in self._failed_levels:
+            self._failed_levels.add(self._level(spec))
+        elif is_early and spec.nemeses and spec.dataset == SMALL:
             self._failing_at_once.add(spec.workload)
-        if self._can.system.client is ClientKind.SQL and {*run.found_by} & {*ISOLATION_LEVELS}:
-            self._sql_groups.setdefault(self._level(spec), cycle(GROUPS))
         is_inconclusive = run.exit_code is ExitCode.INADEQUATE
         if searches_states(spec):
             states = sum(run.points.get(CRASH_POINT, {}).values())
@@ -206,6 +209,7 @@ class Explorer:
                 continue
             is_simple = can.sizes == [1] and len(can.levels) == 1
             shares = {theme: both[is_simple] for theme, both in SEARCHES.items()}
+            shares[STATES] /= 1 + self._thin_searches
             if turns[HOLDS] >= FIRST_HOLDS:
                 shares[HOLDS] /= 2
             for theme, share in shares.items():
@@ -291,7 +295,8 @@ class Explorer:
         is_due = has_failed and spec.nemeses and not turns[theme] % 2
         if is_due and not (can.system.simulated or can.system.refusal("power")):
             spec = unless_given(spec, settled=True)
-        if self._sql_groups and (groups := self._sql_groups.get(self._level(spec))):
+        if self._failed_levels and self._level(spec) in self._failed_levels:
+            groups = self._sql_groups[self._level(spec), workload, theme is QUIET]
             spec = unless_given(spec, sql_variety=(next(groups),))
         turns.update((workload, theme, (theme, workload)))
         self._large_turns[workload] += spec.dataset == LARGE

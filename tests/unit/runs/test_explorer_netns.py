@@ -306,7 +306,7 @@ def test_the_forms_of_sql_take_turns_at_a_level_that_has_failed(options, found_b
     explorer = Explorer(spec_from({"sql": "postgresql://127.0.0.1/shop", **options}), 600)
     first = explorer.first.spec
     explorer.counts(RunSummary(first, "", ExitCode.VIOLATION, "", found_by=(found_by,)))
-    specs = [made.spec for made in islice(explorer.combinations(), 12)]
+    specs = [made.spec for made in islice(explorer.combinations(), 24)]
     failed = [spec for spec in specs if spec.isolation == "serializable"]
     assert {name for spec in failed for name in spec.sql_variety} == groups
     assert {spec.sql_variety for spec in specs if spec not in failed} == {first.sql_variety}
@@ -318,6 +318,6 @@ def test_each_form_of_sql_is_in_one_group():
 
 
 def test_a_cluster_installs_snapshots_within_five_minutes_of_load(client):
-    specs = chosen(server=CLUSTER, client=client())
+    specs = chosen(server=CLUSTER, client=client("read write add leader"))
     place = [spec.asked_nemeses for spec in specs].index(("laggard:snapshot-crash",))
     assert sum(spec.time_limit_s for spec in specs[: place + 1]) <= 300
