@@ -180,7 +180,7 @@ class Operations:
     def _do_setattr(self, inode: Inode, request: Request) -> bytes:
         valid, size, seconds, nanoseconds, mode, uid, gid = request.fields("I12xQ16xq12xI4xI4xII")
         if valid & _SIZE:
-            self._disk.change(frees=size <= inode.content.size)
+            self._disk.change(frees=True)  # A longer file gets a hole, which needs no space.
             self._tree.resize(inode, size)
         wanted = {
             "mode": valid & _MODE and stat.S_IFMT(inode.mode) | stat.S_IMODE(mode),

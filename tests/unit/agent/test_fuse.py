@@ -214,6 +214,7 @@ for name, code in (("full", errno.ENOSPC), ("read_only", errno.EROFS), ("broken"
     else:
         raise AssertionError(name)
 disks.ask("n1", "obey", full=True)
+os.truncate(top / "log", 100_000)
 os.truncate(top / "log", 1)
 os.unlink(top / "l")
 disks.ask("n1", "obey")
