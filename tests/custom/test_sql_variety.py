@@ -209,6 +209,16 @@ def test_no_form_shows_what_its_level_allows():
     assert not any("ROLLBACK" in it.savepoint for it in forms("read-uncommitted"))
 
 
+@pytest.mark.parametrize(
+    ("group", "word"),
+    [("all-writes", "DELETE"), ("all-locks", "RETURNING"), ("all-searches", "BETWEEN")],
+)
+def test_a_group_varies_only_its_own_statements_as_far_as_they_work(tmp_path, group, word):
+    url = f"sqlite:///{tmp_path}/db"
+    sent = agrees_with_a_dict(url, tmp_path, "rw-register", sql_variety=(group,))
+    assert {*re.findall("DELETE|RETURNING|BETWEEN", str(sent))} == {word}
+
+
 def test_what_cannot_work_is_refused(tmp_path):
     url = f"sqlite:///{tmp_path}/db"
     with pytest.raises(UsageError, match="savepoints"):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs
+from benchmarks.published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs, tuned_bugs
 from benchmarks.published.evidence import FILES
 from benchmarks.published.table import UNLISTED, Table
 from harness.core.plan import RunSpec
@@ -74,3 +74,10 @@ def test_each_bug_has_a_source_and_its_suite_gets_no_hint(name):
         options = read_run(config)
         assert not has_lists(config) and not hints & options.keys(), config
         assert options.get("workload", "app.py").endswith(".py"), config
+
+
+def test_only_the_blind_bugs_that_we_have_learnt_from_are_tuned():
+    moved = [bug for bug in tuned_bugs() if bug.url and bug.affected.folder.parent != SYSTEMS]
+    assert moved and all(bug.tuned for bug in moved)
+    versions = {version for bug in tuned_bugs() for version in (bug.affected, bug.fixed) if version}
+    assert len({version.name for version in versions}) == len(versions)

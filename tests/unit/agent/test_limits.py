@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.agent.servers import limits
 from harness.agent.servers.cgroups import v1_paths
 from harness.agent.servers.limits import _read_counter
 from harness.runtime.netns import groups
@@ -71,3 +72,16 @@ def test_waits_until_the_killed_processes_of_a_cgroup_have_ended(
     monkeypatch.setattr(Path, "rmdir", rmdir)
     assert groups.remove_orphaned() == [f"cgroup {dead}"]
     assert tries == [dead] * 3
+
+
+def test_agents_with_the_same_process_id_can_probe_at_once(tmp_path, monkeypatch):
+    reasons = []
+
+    def probe_meanwhile(*_):
+        monkeypatch.setattr(limits, "_set_limit", lambda *_: None)
+        reasons.append(limits.why_no_cgroups())
+
+    monkeypatch.setattr("harness.agent.servers.cgroups.group_of", lambda *_: tmp_path)
+    monkeypatch.setattr("harness.agent.servers.cgroups.nearest_parent", lambda *_: tmp_path)
+    monkeypatch.setattr(limits, "_set_limit", probe_meanwhile)
+    assert limits.why_no_cgroups() is None and reasons == [None]
