@@ -93,7 +93,9 @@ class Explorer:
         """There, the groups of SQL forms take turns, so that no form hides the bug of another."""
         self._sql_groups = defaultdict[object, Iterator[str]](lambda: cycle(GROUPS))
         self._thin_searches = 0
-        """After each search with too few crash states, searches are longer and have less share."""
+        """Each search that has tried too few crash states triples the time of the next ones."""
+        self._inconclusive_searches = 0
+        """They lower the share of searches. A thin search that has found a bug does not."""
         self._power_losses = 0.0
         """How many runs have lost data in a power loss, unless one has survived it."""
         application = self._can.system.application
@@ -154,6 +156,7 @@ class Explorer:
         if searches_states(spec):
             states = sum(run.points.get(CRASH_POINT, {}).values())
             self._thin_searches += is_inconclusive or 0 < states < FEWEST_STATES
+            self._inconclusive_searches += is_inconclusive
         else:
             self._ended[spec.asked_nemeses][run.exit_code] += 1
         # A server that gets {data} may write later, for example at its first snapshot.
@@ -209,7 +212,7 @@ class Explorer:
                 continue
             is_simple = can.sizes == [1] and len(can.levels) == 1
             shares = {theme: both[is_simple] for theme, both in SEARCHES.items()}
-            shares[STATES] /= 1 + self._thin_searches
+            shares[STATES] /= 1 + self._inconclusive_searches
             if turns[HOLDS] >= FIRST_HOLDS:
                 shares[HOLDS] /= 2
             for theme, share in shares.items():

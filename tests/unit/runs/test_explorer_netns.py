@@ -321,3 +321,14 @@ def test_a_cluster_installs_snapshots_within_five_minutes_of_load(client):
     specs = chosen(server=CLUSTER, client=client("read write add leader"))
     place = [spec.asked_nemeses for spec in specs].index(("laggard:snapshot-crash",))
     assert sum(spec.time_limit_s for spec in specs[: place + 1]) <= 300
+
+
+def test_a_thin_search_returns_sooner_if_it_has_found_a_bug(client):
+    def second_place(code):
+        explorer = Explorer(spec_from({"server": "sh", "client": client()}), 600)
+        specs = (made.spec for made in explorer.combinations())
+        first = next(filter(searches_states, specs))
+        explorer.counts(RunSummary(first, "", code, "", points={CRASH_POINT: {"a": 2}}))
+        return next(place for place, spec in enumerate(specs) if searches_states(spec))
+
+    assert second_place(ExitCode.VIOLATION) < second_place(ExitCode.INADEQUATE)
