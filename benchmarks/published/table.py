@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 from pathlib import Path
 
 from benchmarks.published.catalogue import Bug, Version
@@ -63,20 +64,23 @@ class Table:
         endings = ", ".join(f"{words} for {count}" for words, count in controls.most_common())
         yield f"The fixed version {endings}. No other fix was tested." if controls else ""
         missed = [it for it in published if it not in found]
-        for title, some, more in (
-            ("Found", found, {"seconds": self._after, "fixed version": self._fixed}),
+        usual: dict[str, Callable[[Bug], str]] = {
+            "harm": attrgetter("harm"),
+            "seconds": self._after,
+        }
+        for title, some, columns in (
+            ("Found", found, {**usual, "fixed version": self._fixed}),
             ("Missed", missed, {"probably needs": self._needs}),
-            ("No report found", [it for it in self.bugs if it.confirmed_by], None),
+            ("No report found", [it for it in self.bugs if it.confirmed_by], usual),
         ):
             if not some:
                 continue
-            columns = more or {"seconds": self._after}
-            yield f"\n### {title}\n\n| bug | harm | {' | '.join(columns)} |"
-            yield "|---" * (2 + len(columns)) + "|"
+            yield f"\n### {title}\n\n| bug | {' | '.join(columns)} |"
+            yield "|---" * (1 + len(columns)) + "|"
             for bug in some:
                 link = bug.url or f"../benchmarks/published/{bug.confirmed_by}"
                 name = f"{bug.system} {bug.affected.number}, [{bug.name}]({link})"
-                yield f"| {name} | {bug.harm} | {' | '.join(it(bug) for it in columns.values())} |"
+                yield f"| {name} | {' | '.join(it(bug) for it in columns.values())} |"
 
     def _after(self, bug: Bug) -> str:
         if (found_s := self.found_s(bug)) is not None:

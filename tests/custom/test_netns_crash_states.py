@@ -275,4 +275,4 @@ def test_an_emptied_value_is_called_empty(search, monkeypatch):
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
     monkeypatch.setattr(Payloads, "of", lambda seed: Payloads(seed, 16, 64, has_empty=True))
     record = with_cause(search("", workload="register", dataset="large", settled=True))
-    assert "stands for an empty value" in record.ending.cause.words
+    assert record.ending.cause and "stands for an empty value" in record.ending.cause.words
