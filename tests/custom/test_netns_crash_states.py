@@ -110,6 +110,25 @@ class Store:
             os.fsync(file)
         os.fsync(os.open(self.folder, os.O_RDONLY))
 """
+MAPPING = """
+import mmap
+
+class Store:
+    def __init__(self, node):
+        self.other = os.open(f"{node.data}/other", os.O_RDWR | os.O_CREAT)
+        self.file = os.open(f"{node.data}/pages", os.O_RDWR | os.O_CREAT)
+        os.ftruncate(self.file, 4096)
+        self.pages = mmap.mmap(self.file, 4096)
+
+    def read(self, key):
+        pairs = map(json.loads, self.pages[:].strip(bytes(1)).splitlines())
+        return [element for name, element in pairs if name == key]
+
+    def add(self, key, element):
+        os.write(self.other, b"x")
+        self.pages.seek(self.pages.find(bytes(1), 0))
+        self.pages.write(json.dumps([key, element]).encode() + b"\\n")
+"""
 DROPPING = 'Store.compact = lambda self: (self.folder / "sets").unlink()'
 IGNORING = """
 def add(self, key, element, add=Store.add):
@@ -276,3 +295,10 @@ def test_an_emptied_value_is_called_empty(search, monkeypatch):
     monkeypatch.setattr(Payloads, "of", lambda seed: Payloads(seed, 16, 64, has_empty=True))
     record = with_cause(search("", workload="register", dataset="large", settled=True))
     assert record.ending.cause and "stands for an empty value" in record.ending.cause.words
+
+
+def test_no_kill_alone_is_blamed_for_lost_mapped_pages(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + MAPPING)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, WRITE, STOP), (START, READ)])
+    found = causes(search("", settled=True))
+    assert found and not any(cause.startswith("a kill during") for cause in found)

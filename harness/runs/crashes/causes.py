@@ -63,8 +63,12 @@ def cause_of(last: Timeline, *, syncs: bool) -> str:
     for timeline in lives:
         is_cut_off = timeline.life.state.position != END and not timeline.is_orderly
         if (before := timeline.parent) and is_cut_off:
-            activity = before.activity(before.position_of(timeline.life.state)) or "the load"
-            return f"a kill during {activity}{'' if timeline is last else ', and a second crash'}"
+            position = before.position_of(timeline.life.state)
+            activity = before.activity(position) or "the load"
+            # The state lacks mapped pages that were written back later. A real kill keeps them.
+            lacks_pages = any(change.is_mapped for change in before.files[position:])
+            crash = "a kill or power loss" if lacks_pages else "a kill"
+            return f"{crash} during {activity}{'' if timeline is last else ', and a second crash'}"
     kinds = (str(finding(anomaly.kind)) for anomaly in last.failure.result.anomalies)
     actions = [step.removeprefix(BESIDE) for _, step in last.steps if step.endswith("()")]
     when = "after a restart" if lives else f"after {actions[-1]}" if actions else "without a fault"
