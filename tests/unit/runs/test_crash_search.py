@@ -67,7 +67,8 @@ def test_a_workload_with_other_calls_is_noticed():
 
 
 @pytest.mark.parametrize(
-    ("position", "cause"), [(0, "a kill during the shutdown"), (1, "a violation after a restart")]
+    ("position", "cause"),
+    [(0, "a kill or power loss during the shutdown"), (1, "a violation after a restart")],
 )
 def test_a_complete_shutdown_is_no_kill_and_mapped_pages_need_more_than_one(position, cause):
     async def second_life():
