@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 SCRIPT_FILE = "anomaly.sql"
 """The name of the script in the folder of a run."""
+LONGEST_STATEMENT = 5000
+"""A conditional write has its whole list four times, and a cut would hide what it writes."""
 
 LEVEL_WORDS = {
     Verdict.VALID: "holds",
@@ -104,7 +106,7 @@ class Proof:
     def statements(self) -> dict[str, list[str]]:
         """The SQL that ran for the steps of each transaction, by its name. Often there is none."""
         return {
-            shorten(it.name): [f"{shorten(statement)};" for statement in statements]
+            shorten(it.name): [f"{shorten(sent, LONGEST_STATEMENT)};" for sent in statements]
             for it in self.anomaly.transactions
             if (statements := self.database.ran.statements(it.index))
         }

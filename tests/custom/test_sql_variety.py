@@ -21,13 +21,13 @@ from harness.core.transcripts import SentStep, Transcript
 from harness.core.verdict import Played
 from harness.reports.isolation import Proof
 from harness.reports.statements import bystanders, what_ran
-from harness.sql.dialects import DIALECTS
-from harness.sql.forms import SAVEPOINT, UNDO
+from harness.sql.dialects import DIALECTS, LISTS
+from harness.sql.forms import GUARDS, SAVEPOINT, UNDO, Form, conditional
 from harness.sql.script import answering
 from harness.sql.variety import safe_forms
 from harness.store.transcripts import STATEMENTS, load_transcripts, transcript_line
 from harness.target.adapters.sql.session import SqlError
-from harness.workloads.transactions import ListAppend, RwRegister
+from harness.workloads.transactions import MOST_WRITES, ListAppend, RwRegister
 from tests.cli.commands import harness
 from tests.custom.test_sql_client import Server, get_ready
 from tests.custom.test_sql_options import plan_of
@@ -191,6 +191,18 @@ def test_a_script_has_older_rows_and_a_bystander():
         ("B1", None),
         ("RO", None),
     ]
+
+
+@pytest.mark.parametrize("guard", GUARDS)
+def test_a_proof_has_the_whole_conditional_write_of_a_long_list(guard):
+    old, form = ",".join(map(str, range(1, MOST_WRITES))), Form(guard=guard)
+    write = conditional(("append", 1, MOST_WRITES), old, LISTS, DIALECTS["postgresql"], form)
+    texts = tuple(statement.with_literals() for statement in write)
+    sent = Transcript("postgresql", (SentStep("t", "", texts, True, 1),), 2)
+    record = made.run(made.WRITE_SKEW)
+    record = replace(record, transcripts=lambda wanted: dict.fromkeys(wanted, sent))
+    proof = Proof.of(made.WRITE_SKEW, "serializable", record)
+    assert proof.statements["T1"] == [f"{text};" for text in texts]
 
 
 def test_damaged_lines_of_statements_are_left_out(tmp_path):
