@@ -146,6 +146,14 @@ def fatal_line(lines: Sequence[str]) -> int | None:
 
 def telling_line(lines: Sequence[str]) -> int:
     """The index of the line that says most about why a server ended. -1 if there are no lines."""
+    for place in _last_heads(lines):  # Java ends a stack with the exception that began it.
+        if lines[place].startswith("Caused by: ") and place > (crash_line(lines) or 0):
+            return place
+    return exit_line(lines)
+
+
+def exit_line(lines: Sequence[str]) -> int:
+    """The index of the line in which a server reports its end. -1 if there are no lines."""
     if (crash := crash_line(lines)) is not None:
         return crash
     for place, (line, following) in reversed([*enumerate(pairwise(lines))][-NEAR:]):
@@ -163,11 +171,16 @@ def telling_line(lines: Sequence[str]) -> int:
     return _above_stack(lines) if found[0] is None else found[0]
 
 
+def _last_heads(lines: Sequence[str]) -> list[int]:
+    """The indexes of the last lines that are not indented, from the end backwards."""
+    heads = [place for place, line in enumerate(lines) if not line[:1].isspace()]
+    return heads[-AFTER_TRACEBACK:][::-1]
+
+
 def _above_stack(lines: Sequence[str]) -> int:
     """The index of the error whose indented stack ends a log, or else of the last line."""
     if lines and lines[-1][:1].isspace():
-        heads = [place for place, line in enumerate(lines) if not line[:1].isspace()]
-        for place in reversed(heads[-AFTER_TRACEBACK:]):
+        for place in _last_heads(lines):
             if severity(lines[place]) == ERROR:
                 return place
     return len(lines) - 1

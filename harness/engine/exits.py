@@ -10,7 +10,14 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
-from harness.analysis.crash_log import crash_line, is_by_design, lines_since, quoted, telling_line
+from harness.analysis.crash_log import (
+    crash_line,
+    exit_line,
+    is_by_design,
+    lines_since,
+    quoted,
+    telling_line,
+)
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.effects import Effect
@@ -100,7 +107,8 @@ class Exits:
         message = quoted(lines[place]) if lines else ""
         first = max(0, min(len(lines) - QUOTED, place - 1))
         around = tuple(map(quoted, lines[first : first + QUOTED]))
-        said = message if crash is not None else " ".join((message, *lines[-1:]))
+        reason = quoted(lines[exit_line(lines)]) if lines else ""
+        said = reason if crash is not None else " ".join((reason, *lines[-1:]))
         signal, faults = fatal_signal(exit_code, lines), self._hit_by(node)
         is_bug = bool(signal) and not is_deliberate(signal, lines)
         crashed = crash is not None or is_bug

@@ -8,6 +8,7 @@ import pytest
 
 from harness.analysis.crash_log import (
     crash_line,
+    exit_line,
     fatal_line,
     is_by_design,
     lines_since,
@@ -98,3 +99,11 @@ def test_each_panic_is_named_once(tmp_path):
     log = tmp_path / "log.txt"
     log.write_text("\n".join([*found, *harmless, found[0].replace("10:01", "10:02")]))
     assert panics(log) == dict.fromkeys(found, 1) | {found[0]: 2}
+
+
+def test_the_first_exception_of_a_chain_tells_more_than_the_exit():
+    chain = ["a.Outer: no start", "\tat a", "Caused by: a.B", "\tat b", "Caused by: a.C: no file"]
+    lines = [*chain, "\t... 4 more", "[main] ERROR exit with code 1"]
+    assert (telling_line(lines), exit_line(lines)) == (4, 6)
+    assert telling_line([*chain, "ready", "serving", "ERROR out of memory"]) == 7
+    assert telling_line([*chain, "Segmentation fault"]) == 5
