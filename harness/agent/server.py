@@ -570,9 +570,9 @@ class Agent:
         """
         return {"at": self._ask_disk(node, "stall", chance=chance, spared=spared)}
 
-    def _do_aim(self, node: str, activity: str, points: list[str] | None) -> Answer:
+    def _do_aim(self, node: str, **aim: object) -> Answer:
         """Like ``stall``, for chosen points. Also returns how often each point was ``reached``."""
-        at, reached = self._ask_disk(node, "aim", activity=activity, points=points)
+        at, reached = self._ask_disk(node, "aim", **aim)
         return {"at": at, "reached": reached}
 
     def _do_hold_syncs(self, node: str, on: bool) -> None:

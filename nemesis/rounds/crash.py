@@ -36,6 +36,8 @@ from harness.nemesis.selectors import DOWN
 LOAD, RECOVERY, SHUTDOWN = "", "the recovery", "the shutdown"
 END = "the end of "
 """With an action or the shutdown, the name of the point just after it."""
+FIRST_ENDS = 2
+"""How often the end of an action goes first. A loss also needs writes in progress."""
 POLL_S = 0.03
 STOP_S = 5.0
 
@@ -148,12 +150,21 @@ class _Visitor:
                 self.known.occurrences[END + new[0]] = 0
                 yield Step(self.node, new[0])
                 continue
+            if action := next(filter(self._needs_power_loss, self.actions), None):
+                yield Step(self.node, action, END + action, how=POWER)
+                continue
             point = self._next_point()
             activity = _activity_of(point)
             at_once = activity not in (LOAD, RECOVERY) and self.has_port and self.rng.random() < 0.5
             if at_once or activity == RECOVERY:  # A crash under load leaves most to recover.
                 yield Step(self.node, LOAD, self._next_point(LOAD))
             yield Step(self.node, activity, point, at_once)
+
+    def _needs_power_loss(self, action: str) -> bool:
+        """The end of an action goes first, because it shows all that the action leaves unsynced."""
+        known, end = self.known, END + action
+        is_free = self.fault.how != "kill" and end not in self.fault.aims.values()
+        return is_free and known.occurrences[end] > 0 and known.turn(end)[0] < FIRST_ENDS
 
     def _next_point(self, activity: str | None = None) -> str:
         """The point whose turn it is. The aims of the other servers count as visits."""
@@ -172,7 +183,8 @@ class _Visitor:
         if self.fault.hurries and activity == LOAD:
             return Aim(LOAD, None)
         if self.repeats or not step.point or (step.point.startswith(END) and not early):
-            return Aim(activity, () if early else (step.point,))
+            ends_action = activity in self.actions and step.point == END + activity
+            return Aim(activity, () if early else (step.point,), slow_syncs=ends_action)
         turn = known.turn(step.point)
         due = [name for name in {**known.visits, **known.occurrences} if known.rank(name) < turn]
         return Aim(activity, due if early else [*due, step.point])

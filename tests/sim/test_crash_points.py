@@ -2,10 +2,11 @@
 
 import asyncio
 from dataclasses import replace
+from random import Random
 
 import pytest
 
-from harness.agent.disk.stalls import IDLE, PointStalls
+from harness.agent.disk.stalls import IDLE, SLOW_SYNCS, PointStalls
 from harness.core.faults import Effect
 from harness.core.operations import Outcome
 from harness.core.points import Points, visits_of
@@ -26,7 +27,7 @@ def disks_that_aim(monkeypatch):
             return operation != IDLE and super().before(operation, name)
 
     async def aim(disks, node, wanted):
-        return disks.hosts[node].disk.stalls.aim(*wanted)
+        return disks.hosts[node].disk.stalls.aim(**wanted._asdict())
 
     async def listening(*_):
         return [1]
@@ -58,6 +59,29 @@ def test_crashes_reach_every_activity_and_the_verdict_counts_the_points(tmp_path
     assert {step.activity for step in steps} == {"", "compact()", "the recovery", "the shutdown"}
     assert "the end of compact()" in hit and any(step.at_once for step in steps)
     assert f"hit {len(hit)} of {len(visits)} crash points" in record.ending.sentence
+
+
+def test_the_end_of_an_action_gets_an_early_power_loss_after_slow_syncs(tmp_path, monkeypatch):
+    aim, slow = vars(SimDisks)["aim"], set[str]()
+
+    async def note(disks, node, wanted):
+        slow.update(wanted.points if wanted.slow_syncs else ())
+        return await aim(disks, node, wanted)
+
+    monkeypatch.setattr(SimDisks, "aim", note)
+    steps = crashes(run(tmp_path, **OPTIONS | {"nodes": 1}))
+    first = next(step for step in steps if step.activity == "compact()")
+    assert (first.point, first.how) == ("the end of compact()", "power loss")
+    assert slow == {first.point}
+
+
+def test_only_the_first_syncs_of_an_activity_are_slow():
+    stalls, delays = PointStalls(Random(1)), []
+    for activity, syncs in ("a()", SLOW_SYNCS + 1), ("b()", 1), ("", 1):
+        for _ in range(syncs):
+            stalls.aim(activity, (), slow_syncs=bool(activity))
+            delays.append(stalls.sync_delay_ns() > 0)
+    assert delays == [*[True] * SLOW_SYNCS, False, True, False]
 
 
 def test_a_later_run_prefers_other_points(tmp_path):

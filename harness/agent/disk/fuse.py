@@ -177,7 +177,8 @@ class Mount:
         data_only = bool(request.fields("8xI")[0] & 1)
         self._syncs[request.unique] = Sync(inode, self._disk.tree.moment, request.thread, data_only)
         self._held += self._holds
-        if delay_ns := self._disk.delay_ns(sum(it.size for it in inode.unsynced)):
+        unsynced = sum(step.size for step in inode.unsynced)
+        if delay_ns := self._disk.delay_ns(unsynced) + self._disk.stalls.sync_delay_ns():
             self._timers.add(time.monotonic_ns() + delay_ns, partial(self._finish, request.unique))
         else:
             self._finish(request.unique)

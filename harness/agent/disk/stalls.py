@@ -10,6 +10,8 @@ from collections.abc import Collection
 from harness.agent.disk.points import pattern_of, point_name
 
 IDLE = "other work"
+SLOW_SYNC_NS, SLOW_SYNCS = 300_000_000, 8
+"""How long slow syncs take, and how many an activity gets, so that it still ends in time."""
 _NUMBERS = re.compile(r"[-_.]?(?:[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+)")
 
 
@@ -71,14 +73,22 @@ class PointStalls(Stalls):
     def forget(self) -> None:
         self.at, self._previous, self._activity = None, "", ""
         self._only: Collection[str] | None = None
+        self._slow_syncs = 0
 
     def aim(
-        self, activity: str, points: Collection[str] | None
+        self, activity: str, points: Collection[str] | None, *, slow_syncs: bool = False
     ) -> tuple[str | None, dict[str, int]]:
         """See :meth:`harness.core.cluster.disks.AimsAtPoints.aim`."""
         reached, self._reached = self._reached, Counter()
+        if activity != self._activity:
+            self._slow_syncs = SLOW_SYNCS if slow_syncs else 0
         self._activity, self._only = activity, points
         return self.arm(1, ()), dict(reached)
+
+    def sync_delay_ns(self) -> int:
+        """Counts a sync that begins now, and returns how much longer it takes."""
+        self._slow_syncs -= 1
+        return SLOW_SYNC_NS if self._slow_syncs >= 0 else 0
 
     def before(self, operation: str, name: str = "") -> bool:
         previous, self._previous = self._previous, f"{operation} {pattern_of(name)}"

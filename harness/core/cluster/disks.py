@@ -88,10 +88,12 @@ class Aim(NamedTuple):
     """Where a server stalls: at ``points``, or at any point if that is None.
 
     ``activity`` is what the server does from now on. It becomes a part of the points' names.
+    With ``slow_syncs``, a sync that the server does not wait for outlasts the activity.
     """
 
     activity: str
     points: Sequence[str] | None = ()
+    slow_syncs: bool = False
 
 
 @runtime_checkable
