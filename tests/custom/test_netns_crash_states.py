@@ -9,10 +9,12 @@ import pytest
 from harness import reports
 from harness.core.causes import NEVER_SYNCS
 from harness.core.crash_findings import CRASH_STATES, START_FILE
+from harness.core.crash_states import FileOperation
 from harness.core.payloads import Payloads
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
-from harness.runs.crashes import cases, runner
+from harness.runs.crashes import cases, description, runner
+from harness.runs.crashes.lives import SLOW_SYNC_NS
 from harness.runs.crashes.timeline import READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
 from harness.runs.judge.cause import with_cause
@@ -139,6 +141,20 @@ def add(self, key, element, add=Store.add):
 
 Store.add = add
 """
+NEEDING_A_SHUTDOWN = """
+def add(self, key, element, add=Store.add):
+    (self.folder / "busy").touch()
+    add(self, key, element)
+
+def start(self, node, start=Store.__init__, started=[]):
+    if not started and os.path.exists(f"{node.data}/busy"):
+        pathlib.Path(node.data, "sets").unlink(missing_ok=True)
+    started.append(self)
+    start(self, node)
+
+Store.add, Store.__init__ = add, start
+Store.close = lambda self: (self.folder / "busy").unlink(missing_ok=True)
+"""
 ON_CORES = """
 from dataclasses import replace
 from pathlib import Path
@@ -188,6 +204,8 @@ def test_a_correct_store_survives_all_states_and_errors(search):
     record = search("none", {"write": ("short-then-full",), "rename": ("io-error",)})
     assert record.ending.exit_code is ExitCode.VALID, record.ending
     assert figures(record)["tried"] > figures(record)["errors"] > 0
+    additions = [call for call in record.history.operations if call.call.f == "add"]
+    assert min(call.end - call.start for call in additions) > SLOW_SYNC_NS
 
 
 def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
@@ -287,6 +305,23 @@ def test_a_loss_in_a_failed_write_needs_no_crash(search, monkeypatch):
     assert causes(record) == ["a failed write of new"]
     (incident,) = record.crash.incidents
     assert "ENOSPC" in incident.sentence
+
+
+def test_an_overdue_search_blames_no_needless_error(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + NEEDING_A_SHUTDOWN)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
+    monkeypatch.setattr("harness.runs.crashes.search.Search._is_overdue", lambda _: True)
+    found = causes(search("none", {"write": ("full", "io-error")}, settled=True))
+    assert found and not any(cause.startswith("a failed") for cause in found)
+
+
+def test_only_the_writes_before_a_failed_sync_are_dropped():
+    steps = "write a", "sync a", "write a", "write b", "sync a", "write a", "sync a", "sync b"
+    files = {
+        index: FileOperation(index, step[:-2], step[-1], step, has_failed=index in (4, 7))
+        for index, step in enumerate(steps)
+    }
+    assert [*description._dropped(files, 7)] == [2]
 
 
 def test_an_emptied_value_is_called_empty(search, monkeypatch):

@@ -169,11 +169,26 @@ def _crash(
         more = f", and {counted(len(hit) - 1, 'more change')}" if hit[1:] else ""
         sentence += f" The disk {fate}: {hit[0]}{more}." if hit else ""
     shown = {*harmed[:EARLIER], *range(max(before.offset, state.position - SHOWN), state.position)}
-    drawn = {index: fates.get(index, "durable") for index in sorted(shown)}
+    known = {**dict.fromkeys(_dropped(files, state.position), "lost"), **fates}
+    drawn = {index: known.get(index, "durable") for index in sorted(shown)}
     lines = [*_lines(life, files, drawn, life.cut_ns), Line(f"{life.node} {did}", fate="crash")]
     if (following := files.get(state.position)) and state.position not in drawn:
         lines.append(_line(following, "not reached"))
     return Incident(sentence, tuple(lines))
+
+
+def _dropped(files: Mapping[int, FileOperation], until: int) -> Iterator[int]:
+    """The writes whose sync has failed. They were lost before the crash."""
+    unsynced: dict[str, list[int]] = {}
+    for index in sorted(index for index in files if index < until):
+        change = files[index]
+        if change.verb == "write":
+            unsynced.setdefault(change.path, []).append(index)
+        elif change.verb == "writeback":
+            unsynced.clear()
+        elif change.verb == "sync":
+            writes = unsynced.pop(change.path, [])
+            yield from writes if change.has_failed else ()
 
 
 def _error(life: Timeline) -> Iterator[Incident]:

@@ -7,11 +7,11 @@ from collections import deque
 from collections.abc import Collection, Coroutine, Sequence
 from contextlib import suppress
 from statistics import median
-from typing import Any
+from typing import Any, cast
 
 from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
 from harness.core import findings
-from harness.core.cluster import Cluster, SeesConnections
+from harness.core.cluster import Cluster, DiskControl, DiskTrouble, SeesConnections
 from harness.core.crash_states import RecordsFiles, SavedLog
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.operations import Call, Completion, Operation, Outcome, is_answer
@@ -22,7 +22,7 @@ from harness.core.steps import only_reads
 from harness.core.tasks import task_group
 from harness.core.traits import TargetTraits, WorkloadTraits
 from harness.core.transactions import TXN
-from harness.core.units import SECOND
+from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, gravest
 from harness.engine import PreparedRun
 from harness.engine.clients import FAILURE_PAUSE_S, perform
@@ -48,6 +48,8 @@ from harness.runs.plan.workload import make_workload
 from harness.store.layout import LOG
 
 POLL_S = 0.05
+SLOW_SYNC_NS, SLOW_STEPS = 30 * MILLISECOND, 8
+"""How long a slow sync takes, and how many steps at the end of a life can have such syncs."""
 SHORTEST_WAIT_S, SLOWER = 0.5, 3
 """A first attempt waits this many times as long as the slowest kind of step usually takes."""
 AT_ONCE = 4
@@ -69,6 +71,8 @@ class Server:
         spared: the files and folders that power losses spare, because their loss is known.
         times_s: how long the latest starts, reads and writes have taken.
         actions_s: how long each action took when it last succeeded.
+        has_slow_syncs: whether the syncs of writes take time. Otherwise chance decides if an answer
+            overtakes a sync in the background. The first try of a case saves this time.
     """
 
     def __init__(self, run: PreparedRun, cluster: Cluster) -> None:
@@ -83,7 +87,8 @@ class Server:
         self.times_s = {step: deque[float](maxlen=9) for step in (START, READ, WRITE)}
         self.actions_s: dict[str, float] = {}
         self.rng = derive(run.plan.spec.seed, "writes beside actions")
-        self._logged = 0
+        self.has_slow_syncs = True
+        self._logged, self._trouble = 0, DiskTrouble()
 
     def actions(self) -> list[str]:
         """The steps for the operators' actions that the system has."""
@@ -93,6 +98,12 @@ class Server:
         )
         names = (*([COMPACT] if compacts else ()), *(operator.named if operator else ()))
         return [f"{name}()" for name in dict.fromkeys(names)]
+
+    async def delay_syncs(self, *, on: bool) -> None:
+        trouble = DiskTrouble(slow_ns=SLOW_SYNC_NS if on and self.has_slow_syncs else 0)
+        if trouble != self._trouble:
+            self._trouble = trouble
+            await cast(DiskControl, self.disk).trouble(self.node, trouble)
 
     async def live(self, parent: Timeline, life: Life, log: str, *, patient: bool) -> Timeline:
         """Returns the disk to a crash state of ``parent``, and carries out a life."""
@@ -148,6 +159,8 @@ class _Steps:
                 for step in timeline.life.steps:
                     if (error := timeline.life.error) and error.step == len(timeline.steps):
                         await self.server.disk.fail(self.node, error.name, error.skip, error.how)
+                    is_near_end = len(timeline.life.steps) - len(timeline.steps) <= SLOW_STEPS
+                    await self.server.delay_syncs(on=is_near_end and step in (WRITE, TOGETHER))
                     timeline.steps.append((timeline.now(), step))
                     await self._make(step)
                     if step in self.server.times_s and not error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from itertools import groupby, takewhile
+from itertools import groupby
 
 from harness.core.causes import NEVER_SYNCS
 from harness.core.crash_states import ASSUMPTIONS, KILL, NAMES, UNSYNCED, CrashState
@@ -192,7 +192,9 @@ class Search:
             self._queue.charge(group, case.base.now() - began_ns)
 
     async def _visit(self, group: Group, case: Case) -> None:
+        self.server.has_slow_syncs = False
         last = await self._try(case)
+        self.server.has_slow_syncs = True
         lives = last.lineage()[len(case.base.lineage()) :]
         if last.failure:
             self._queue.postpone(group)
@@ -292,7 +294,10 @@ class Search:
         milder = [await self._milder(timeline) for timeline in lived]
         case = Case(case.base, tuple(timeline.life for timeline in lived))
         for place in reversed(range(len(lived))):
-            for life in takewhile(lambda _: not self._is_overdue(), milder[place]):
+            for life in milder[place]:
+                # A needless error would give the finding its name.
+                if self._is_overdue() and not case.lives[place].error:
+                    break
                 other = Case(case.base, (*case.lives[:place], life, *case.lives[place + 1 :]))
                 if _is_violation(result := await self._try(other)):
                     case, last = other, result
