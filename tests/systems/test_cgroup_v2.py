@@ -17,9 +17,36 @@ from tests.packages import need_file
 
 pytestmark = pytest.mark.systems
 
+ALL_REGISTERS = """
+#include <elf.h>
+#include <dlfcn.h>
+#include <linux/ptrace.h>
+#include <string.h>
+#include <sys/uio.h>
+
+static long (*original)(int, int, long, void *);
+static char registers[1 << 16];
+
+__attribute__((constructor)) static void find(void) { original = dlsym(RTLD_NEXT, "ptrace"); }
+
+long ptrace(int request, int pid, long address, struct iovec *data) {
+    struct iovec padded = {registers, sizeof registers};
+    if (request == PTRACE_SETREGSET && address == NT_X86_XSTATE) {
+        memcpy(registers, data->iov_base, data->iov_len);
+        data = &padded;
+    }
+    return original(request, pid, address, data);
+}
+"""
+"""User Mode Linux 6.1 does not know the registers of AMX, and the host refuses a partial set."""
+
 
 def test_limits_work_and_leave_everything_as_it_was(tmp_path):
     need_file("linux.uml", "user-mode-linux")
+    need_file("gcc", "gcc", "libc6-dev")
+    library = tmp_path / "registers.so"
+    build = ["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-Wl,-z,now", "-xc", "-", "-o", library]
+    subprocess.run(build, input=ALL_REGISTERS, text=True, check=True)
     guest = shlex.join(
         [sys.executable, "-B", "-S", str(Path(__file__).with_name("cgroup_v2_guest.py"))]
     )
@@ -31,7 +58,7 @@ def test_limits_work_and_leave_everything_as_it_was(tmp_path):
     init.chmod(0o755)
     options = f"mem=512M rootfstype=hostfs ro con=null con0=null,fd:1 quiet uml_dir={tmp_path}"
     done = subprocess.run(
-        ["linux.uml", *options.split(), f"init={init}"],
+        ["env", f"LD_PRELOAD={library}", "linux.uml", *options.split(), f"init={init}"],
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
