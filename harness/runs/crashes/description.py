@@ -81,8 +81,9 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
             cut_off += [change for index, change in files.items() if index >= since]
             if state.kind != KILL:  # The cause is named after the last loss.
                 advice, unsynced = [], []
-            if state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED):
-                needed = _needed_syncs(lost) if not state.file else [(state.kind, state.file)]
+            needed = [(state.kind, state.file)] if state.file else _needed_syncs(lost)
+            lacks_sync = state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED)
+            if lacks_sync and needed:
                 advice.append(f"Missing: a sync of {' or '.join(place(*sync) for sync in needed)}.")
                 unsynced += [pattern for _, pattern in needed]
         files.pop(state.position, None)
