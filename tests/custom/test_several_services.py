@@ -46,8 +46,20 @@ class Sets:
 
 
 class AtPeer(Sets):
+    """Succeeds first at api2, whose address it never asks for."""
+
+    has_answer = False
+
     def __init__(self, node):
         super().__init__(node.peer("api"))
+        self.name = node.name
+
+    def read(self, key):
+        if self.name != "api2" and not AtPeer.has_answer:
+            raise ConnectionRefusedError
+        elements = super().read(key)
+        AtPeer.has_answer = True
+        return elements
 
 
 def run(out, **options):

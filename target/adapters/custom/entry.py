@@ -148,8 +148,11 @@ class EntrySearch:
         return chosen
 
     async def _is_addressed(self, service: Service) -> bool:
-        node = self._writers.get(service, service.nodes[0])
-        return not (await open_ports(self.cluster, node)).isdisjoint([*self.asked(node)])
+        """The client of one node may have asked for the address of the service's first node."""
+        for node in dict.fromkeys((self._writers.get(service), service.nodes[0])):
+            if node and not (await open_ports(self.cluster, node)).isdisjoint([*self.asked(node)]):
+                return True
+        return False
 
     async def _belongs(self, service: Service, first: Service) -> bool:
         """Whether a service has the same data as the first one, or may be its follower."""
