@@ -9,7 +9,7 @@ import pytest
 from harness import reports
 from harness.core.causes import NEVER_SYNCS
 from harness.core.crash_findings import CRASH_STATES, START_FILE
-from harness.core.crash_states import FileOperation
+from harness.core.crash_states import NAMES, UNSYNCED, CrashState, FileOperation
 from harness.core.payloads import Payloads
 from harness.core.values import thaw
 from harness.core.verdict import ExitCode
@@ -322,6 +322,14 @@ def test_only_the_writes_before_a_failed_sync_are_dropped():
         for index, step in enumerate(steps)
     }
     assert [*description._dropped(files, 7)] == [2]
+
+
+def test_a_lost_name_is_not_blamed_alone_for_what_it_takes_along():
+    name, write = FileOperation(1, "create", "a", ""), FileOperation(2, "write", "logs/b", "")
+    (words,) = description._other_syncs(CrashState(2, NAMES, "."), [name, write])
+    assert words.endswith("a sync of logs/b.")
+    assert not [*description._other_syncs(CrashState(2, NAMES, "."), [name])]
+    assert not [*description._other_syncs(CrashState(2, UNSYNCED, "its-new-name"), [write])]
 
 
 def test_an_emptied_value_is_called_empty(search, monkeypatch):

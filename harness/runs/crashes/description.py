@@ -12,7 +12,15 @@ from pathlib import PurePosixPath
 from harness.agent.disk.points import pattern_of
 from harness.core.causes import NEVER_SYNCS
 from harness.core.crash_findings import CrashFinding, Incident, Line
-from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, NAMES, UNSYNCED, FileOperation
+from harness.core.crash_states import (
+    ASSUMPTIONS,
+    CUT_WRITE,
+    KILL,
+    NAMES,
+    UNSYNCED,
+    CrashState,
+    FileOperation,
+)
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
 from harness.core.verdict import CheckResult
@@ -85,6 +93,7 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
             lacks_sync = state.kind in (UNSYNCED, NAMES) and cause not in (NEVER_SYNCS, UNFINISHED)
             if lacks_sync and needed:
                 advice.append(f"Missing: a sync of {' or '.join(place(*sync) for sync in needed)}.")
+                advice += _other_syncs(state, lost)
                 unsynced += [pattern for _, pattern in needed]
         files.pop(state.position, None)
         incidents += _error(life)
@@ -135,6 +144,13 @@ def _needed_syncs(lost: Sequence[FileOperation]) -> list[tuple[str, str]]:
             for change in lost
         }
     )
+
+
+def _other_syncs(state: CrashState, lost: Sequence[FileOperation]) -> Iterator[str]:
+    """A lost name or truncation takes along later changes, and these may have done the harm."""
+    others = [place(*sync) for sync in _needed_syncs(lost) if sync != (state.kind, state.file)]
+    if others and state.file and (state.kind == NAMES or state.variant):
+        yield shorten(f"Later changes were lost too, so it may be a sync of {' or '.join(others)}.")
 
 
 def _assumptions(last: Timeline, cause: str, kinds: set[str]) -> Iterator[str]:
