@@ -2,8 +2,8 @@
 
     pip install kuzu==0.8.2 && python kuzu_folder.py      # needs strace
 
-strace kills the first checkpoint after it has written to an index. In the other case, strace shows
-that the catalog is not synced, so the script empties it as a power loss can.
+strace kills Kuzu at an operation on the case's file. For a power loss, strace shows that the file
+is never synced, so the script empties it as a power loss can.
 """
 
 import subprocess
@@ -18,6 +18,16 @@ result = [db.execute(statement) for statement in sys.argv[2].split(";")][-1]
 print([result.get_next()[0] for _ in iter(result.has_next, False)], flush=True)
 os._exit(0)
 """
+FILL = "CREATE NODE TABLE T (v INT64 PRIMARY KEY); CREATE (:T {v: 1}), (:T {v: 2})"
+CASES = (
+    ("control", "catalog.kz"),
+    ("kill", "n-0.hindex"),
+    ("kill at the first start", "catalog.kz"),
+    ("kill after the checkpoint record", ".wal"),
+    ("power loss", "catalog.kz"),
+    ("power loss", "metadata.kz"),
+    ("power loss", "data.kz"),
+)
 
 
 def run(path: Path, statements: str, *wrapper: str) -> subprocess.CompletedProcess[str]:
@@ -25,24 +35,27 @@ def run(path: Path, statements: str, *wrapper: str) -> subprocess.CompletedProce
     return subprocess.run(command, check=False, capture_output=True, text=True)
 
 
-def rows_after(fault: str, path: Path) -> str:
-    catalog = path / "catalog.kz"
-    statements = "CREATE NODE TABLE T (v INT64 PRIMARY KEY); CREATE (:T {v: 1})"
-    first = run(path, statements, "strace", "-f", "-P", str(catalog))
-    first.check_returncode()
-    if fault == "power loss" and "sync(" not in first.stderr:
-        catalog.write_bytes(b"")
+def rows_after(fault: str, name: str, path: Path) -> str:
+    strace = "strace", "-f", "-P", str(path / name)
+    if fault == "kill at the first start":
+        run(path, "RETURN 1", *strace, "-e", "inject=pwrite64:signal=KILL")
     if fault == "kill":
-        strace = "strace", "-f", "-P", str(path / "n-0.hindex")
+        run(path, FILL).check_returncode()
         run(path, "CHECKPOINT", *strace, "-e", "inject=pwrite64:signal=KILL:when=2")
-    read = run(path, "MATCH (t:T) RETURN t.v", "timeout", "--verbose", "10")
+    else:
+        first = run(path, f"{FILL}; CHECKPOINT; CREATE (:T {{v: 3}})", *strace)
+        if fault == "power loss" and "sync(" not in first.stderr:
+            (path / name).write_bytes(b"")
+    if fault == "kill after the checkpoint record":
+        run(path, "CHECKPOINT", *strace, "-e", "inject=fsync,fdatasync:signal=KILL")
+    read = run(path, "MATCH (t:T) WHERE t.v < 3 RETURN t.v", "timeout", "--verbose", "10")
     return read.stdout.strip() or f"exit code {read.returncode}, {read.stderr[-160:].strip()}"
 
 
 if __name__ == "__main__":
     results = []
-    for case in ("control", "kill", "power loss"):
+    for case in CASES:
         with tempfile.TemporaryDirectory() as folder:
-            results.append(rows_after(case, Path(folder, "test")))
-        print(f"{case}:", results[-1])
-    sys.exit(set(results) != {"[1]"})
+            results.append(rows_after(*case, Path(folder, "test")))
+        print(*case, results[-1], sep=": ")
+    sys.exit(set(results) != {"[1, 2]"})
