@@ -23,6 +23,7 @@ from harness.agent.disk.tree import Change, Snapshot, Tree
 
 _NAMED = 8
 """The description of a power loss names at most this many files, and as many other changes."""
+_NEWEST = 3
 _NOUNS = {"create": "creation", "link": "creation", "remove": "removal", "rename": "rename"}
 _DRAWS = 1000
 FILLING_S = 2.0
@@ -215,8 +216,11 @@ class NodeDisk(Device):
             state = "only zeros" if contents[path].size else "empty"
             files.append(f"{words} (now {state})" if path in blank else words)
         early = [path for path, (_, moment) in self._lost.items() if moment <= self._served]
+        # The newest changes belong to the last acknowledged writes, so they are always named.
+        undone = [*dict.fromkeys(self._undone)]
+        undone = [*dict.fromkeys((*undone[: _NAMED - _NEWEST], *undone[-_NEWEST:], *undone))]
         return {
-            "words": _listed("change", [*dict.fromkeys(self._undone)], files),
+            "words": _listed("change", undone, files),
             "of_first_start": _listed("file", sorted(early)),
             "was_used": self.tree.moment > self._filled,
         }

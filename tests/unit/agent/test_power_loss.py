@@ -108,3 +108,14 @@ def test_the_files_of_the_first_start(settled, left, named):
     disk.tree.write(file, 2, b"later")
     disk.lose_power()
     assert (content(file), disk.last_loss()["of_first_start"]) == (left, named)
+
+
+def test_a_long_list_of_undone_changes_has_the_oldest_and_the_newest(monkeypatch):
+    monkeypatch.setattr(random.Random, "choice", lambda _, losses: losses[0])
+    disk = NodeDisk(random.Random(1))
+    for number in range(20):
+        create(disk.tree, f"file{number}")
+    disk.lose_power()
+    words = str(disk.last_loss()["words"])
+    assert words.startswith("the creation of file0,")
+    assert words.endswith("the creation of file19 and 12 more changes")
