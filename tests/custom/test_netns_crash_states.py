@@ -307,6 +307,17 @@ def test_a_loss_in_a_failed_write_needs_no_crash(search, monkeypatch):
     assert "ENOSPC" in incident.sentence
 
 
+@pytest.mark.soak  # A sync by any other program on the machine saves the pages.
+def test_a_failed_sync_states_that_its_pages_are_dropped(search, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + IGNORING)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
+    record = search("none", {"sync": ("io-error",)}, settled=True)
+    folders = record.folder, *record.folder.glob("findings/*")
+    crashes = filter(None, (load_run(folder).crash for folder in folders))
+    dropping = [crash.cause for crash in crashes if "drops the pages" in crash.advice[-1]]
+    assert dropping == ["a failed sync of new"]
+
+
 def test_an_overdue_search_blames_no_needless_error(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + NEEDING_A_SHUTDOWN)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])

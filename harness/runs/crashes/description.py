@@ -73,7 +73,7 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
     disk, node = server.disk, server.node
     incidents, advice, unsynced = list[Incident](), list[str](), list[str]()
     files: dict[int, FileOperation] = {}
-    kinds, cut_off = {KILL}, list[FileOperation]()
+    kinds, cut_off, undone = {KILL}, list[FileOperation](), list[FileOperation]()
     for before, life in pairwise(last.lineage()):
         state = before.in_log(life.life.state)
         files |= enumerate(before.files[: before.position_of(life.life.state) + 1], before.offset)
@@ -83,6 +83,7 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
             incidents.append(_crash(before, life, files, fates))
             kinds.add(state.kind)
             lost = [files[index] for index, fate in fates.items() if fate != "kept"]
+            undone += lost
             since = min(
                 (index for index in fates if fates[index] != "kept"), default=state.position
             )
@@ -101,7 +102,7 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
         unsynced = []  # The sync is missing only after the error.
     await disk.return_to(node, before.log, state, server.spared)
     data = await disk.archive(node)
-    if empty := _emptied(data, cut_off):
+    if empty := _emptied(data, undone) or _emptied(data, cut_off):
         advice.insert(0, f"The crash left the file {empty} empty.")
     earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
     crash = CrashFinding(
@@ -156,7 +157,9 @@ def _other_syncs(state: CrashState, lost: Sequence[FileOperation]) -> Iterator[s
 def _assumptions(last: Timeline, cause: str, kinds: set[str]) -> Iterator[str]:
     lives = last.lineage()
     needs = [words for kind, words in ASSUMPTIONS.items() if kind in kinds - {KILL}]
-    if any(life.life.error for life in lives):
+    for life in (life for life in lives if life.life.error):
+        if [*_dropped(dict(enumerate(life.files)), len(life.files))]:
+            needs.insert(0, "the kernel then drops the pages that it could not sync")
         needs.insert(0, "the disk reports one error")
     mapped = {change.path for life in lives for change in life.files if change.is_mapped}
     if mapped and kinds <= {KILL, CUT_WRITE} and any(life.life.state[0] != END for life in lives):
