@@ -151,10 +151,12 @@ class MaelstromTarget:
         began = same_since = now()
         before: set[object] = set()
         while now() < began + SETTLE_S:
-            answers = {_unordered(it.value) for it in await self._ask_all(cluster)}
-            if len(answers) > 1 or answers != before:
+            reads = await self._ask_all(cluster)
+            answers = {_unordered(read.value) for read in reads}
+            have_answered = all(read.outcome is not Outcome.INFO for read in reads)
+            if not have_answered or len(answers) > 1 or answers != before:
                 same_since = now()
-            if not any(answers) or now() > same_since + CALM_S:
+            if (have_answered and not any(answers)) or now() > same_since + CALM_S:
                 return
             before = answers
             await asyncio.sleep(LOOK_S)

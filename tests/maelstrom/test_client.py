@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
 
-from harness.core.operations import MISMATCH, Call, Outcome
+from harness.core.operations import MISMATCH, Call, Completion, Outcome
+from harness.core.protocols import TargetOptions
 from harness.core.values import Value
+from harness.target.adapters import maelstrom
 from harness.target.adapters.maelstrom import PROTOCOLS, completion, grid, request
 from harness.workloads.maelstrom import WORKLOADS
 
@@ -78,3 +81,17 @@ def test_neighbours_stand_in_a_grid() -> None:
 
 def test_the_target_supports_every_workload() -> None:
     assert PROTOCOLS.keys() == WORKLOADS.keys()
+
+
+def test_nodes_that_all_time_out_do_not_count_as_agreeing(monkeypatch):
+    both, one = Completion(OK, (1, 2)), Completion(OK, (1,))
+    rounds = [[both, one], *[[Completion(INFO)] * 2] * 3, [both, one]]
+
+    async def ask_all(_cluster):
+        return rounds.pop(0) if rounds else [both, both]
+
+    target = maelstrom.MaelstromTarget(TargetOptions(server="node", workload="broadcast"))
+    monkeypatch.setattr(target, "_ask_all", ask_all)
+    monkeypatch.setattr(maelstrom, "SETTLE_S", 120)
+    asyncio.run(target.await_ready(None, 120))
+    assert not rounds
