@@ -2,7 +2,9 @@
 
 import subprocess
 import sys
+import tarfile
 from dataclasses import replace
+from io import BytesIO
 
 import pytest
 
@@ -158,12 +160,13 @@ Store.close = lambda self: (self.folder / "busy").unlink(missing_ok=True)
 ON_CORES = """
 from dataclasses import replace
 from pathlib import Path
-from harness.runs.crashes import cases, runner
+from harness.runs.crashes import cases, lives, runner
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 
 cases.ERRORS, runner.recorded_lives = dict(), lambda *_: [("write", "stop"), ("start", "read")]
+lives.SHORTEST_WAIT_S = 30
 if __name__ == "__main__":
     for jobs in 1, 2:
         run_quietly(replace(prepare(spec_from({})), jobs=jobs), Path(str(jobs)))
@@ -341,6 +344,16 @@ def test_a_lost_name_is_not_blamed_alone_for_what_it_takes_along():
     assert words.endswith("a sync of logs/b.")
     assert not [*description._other_syncs(CrashState(2, NAMES, "."), [name])]
     assert not [*description._other_syncs(CrashState(2, UNSYNCED, "its-new-name"), [write])]
+
+
+def test_all_emptied_files_are_named():
+    with tarfile.open(fileobj=(archive := BytesIO()), mode="w") as files:
+        for name, size in {"LOCK": 0, "LOG": 0, "MANIFEST": 0, "table": 1}.items():
+            (file := tarfile.TarInfo(name)).size = size
+            files.addfile(file, BytesIO(bytes(size)))
+    changes = [FileOperation(1, "write", path, "") for path in ("LOG", "new", "table")]
+    changes.append(FileOperation(2, "rename", "new", "", detail="to MANIFEST"))
+    assert description._emptied(archive.getvalue(), changes) == ("LOG", "MANIFEST")
 
 
 def test_an_emptied_value_is_called_empty(search, monkeypatch):

@@ -24,7 +24,7 @@ from harness.core.crash_states import (
 from harness.core.faults import FaultRecord
 from harness.core.operations import Complete, Event, Invoke
 from harness.core.verdict import CheckResult
-from harness.reports.words import counted, shorten
+from harness.reports.words import counted, joined, shorten
 from harness.runs.crashes.causes import UNFINISHED, place
 from harness.runs.crashes.lives import Server
 from harness.runs.crashes.timeline import END, Timeline
@@ -103,7 +103,8 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
     await disk.return_to(node, before.log, state, server.spared)
     data = await disk.archive(node)
     if empty := _emptied(data, undone) or _emptied(data, cut_off):
-        advice.insert(0, f"The crash left the file {empty} empty.")
+        noun = "files" if empty[1:] else "file"
+        advice.insert(0, f"The crash left the {noun} {joined(empty, 'and')} empty.")
     earlier = [event for event in last.events if event.at_ns < last.steps[0][0]]
     crash = CrashFinding(
         cause=cause,
@@ -123,8 +124,8 @@ async def described(server: Server, last: Timeline, cause: str) -> Outline:
     return replace(outline(last), crash=crash, data=data, unsynced=(*unsynced,))
 
 
-def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> str:
-    """A file that is empty, although one of the changes writes it."""
+def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> tuple[str, ...]:
+    """The files that are empty, although the changes write them. Any may have done the harm."""
     written = set()
     for change in changes:
         if change.verb == "write":
@@ -133,7 +134,7 @@ def _emptied(archive: bytes, changes: Sequence[FileOperation]) -> str:
             written.add(change.detail.removeprefix("to "))
     with tarfile.open(fileobj=BytesIO(archive)) as files:
         empty = {file.name for file in files if file.isreg() and not file.size}
-    return _text(min(written & empty, default=""))
+    return tuple(map(_text, sorted(written & empty)))
 
 
 def _needed_syncs(lost: Sequence[FileOperation]) -> list[tuple[str, str]]:

@@ -242,7 +242,7 @@ class _Steps:
                 # A client's set-up need not work after a part of it was done.
                 words = str(failure).partition("\n")[0].partition(": ")[2]
                 await self._unserved("call", words, is_judged=timeline.ready_ns is not None)
-        self._exited(findings.DOES_NOT_START_AGAIN, "exits at its start")
+        self._exited(findings.DOES_NOT_START_AGAIN, "exits before its first answer")
 
     async def _ready(self, *, calls: bool) -> None:
         network = self.cluster.network
