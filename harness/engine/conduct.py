@@ -278,7 +278,7 @@ async def conduct(
         if style.real_time:
             observers.append(asyncio.create_task(starvation.watch(journal), name="starvation"))
         if isinstance(cluster.processes, ReportsExits):
-            cluster.processes.on_exit(exits.add)
+            cluster.processes.on_exit(exits.add_next)
         else:
             processes = ProcessWatch(cluster, exits)
             injector.cluster = processes.cluster

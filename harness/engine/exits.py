@@ -15,6 +15,7 @@ from harness.analysis.crash_log import (
     exit_line,
     is_by_design,
     lines_since,
+    log_size,
     quoted,
     telling_line,
 )
@@ -87,6 +88,12 @@ class Exits:
     exact: bool
     found: list[Exit] = field(default_factory=list)
     _asking: list[asyncio.Task[None]] = field(default_factory=list)
+    _read_bytes: dict[str, int] = field(default_factory=dict)
+
+    def add_next(self, node: str) -> None:
+        """Records an exit that only the output since the node's last exit can explain."""
+        self.add(node, self._read_bytes.get(node, 0))
+        self._read_bytes[node] = log_size(self.injector.cluster.home(node) / "log.txt")
 
     def add(
         self,

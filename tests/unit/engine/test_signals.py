@@ -54,6 +54,15 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
     assert result.figures["violations"] == crashes
 
 
+def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
+    exits, messages = Exits(during(MAY_EXIT, (), tmp_path), exact=True), ["panic: nil", "gives up"]
+    for message in messages:
+        with (tmp_path / "log.txt").open("a") as log:
+            print(message, file=log)
+        exits.add_next("n1")
+    assert [found.message for found in exits.found] == messages
+
+
 @pytest.mark.parametrize(
     ("kind", "nodes", "at_ns", "verdict"),
     [
