@@ -35,9 +35,14 @@ def _installed() -> EntryPoints:
     return cast("EntryPoints", entry_points())
 
 
+@cache
+def _group(kind: str) -> EntryPoints:
+    return _installed().select(group=f"quorum_harness.{kind}")
+
+
 def declared(kind: str) -> dict[str, EntryPoint]:
     """The plug-ins of one kind that installed packages provide, by name.
 
     They are entry points in the group ``quorum_harness.<kind>``.
     """
-    return {point.name: point for point in _installed().select(group=f"quorum_harness.{kind}")}
+    return {point.name: point for point in _group(kind)}
