@@ -7,16 +7,14 @@ VENV   ?= .venv
 BIN    := $(VENV)/bin
 ARGS   ?=
 PYTEST := $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 25
-# Tests on real nodes mostly wait, so they get more processes than there are cores. Tests that
-# compute have a lower priority, because a run on real nodes is inconclusive if its timers are late.
-# With a much lower priority, they would reach their own time limits.
+# Tests on real nodes often wait, so they get more processes than there are cores.
 WAITING   := $(PYTEST) --numprocesses 4
-COMPUTING := nice -n 3 $(PYTEST) --numprocesses 3
+COMPUTING := $(PYTEST) --numprocesses 3
 
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-systems test-waiting test-computing test-remote soak-remote museum isolation published clean soak native wheel repair docs
+.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation published clean soak native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -39,14 +37,7 @@ test-slow: $(VENV)/.installed-dev
 
 # Tests with third-party servers and drivers on real nodes.
 test-systems: $(VENV)/.installed-dev
-	$(WAITING) -m 'systems and not soak' $(ARGS)
-
-# The tests of test-slow, in two parts that can run at the same time.
-test-waiting: $(VENV)/.installed-dev
-	$(WAITING) -m '$(NODES) and not $(OTHER)' $(ARGS)
-
-test-computing: $(VENV)/.installed-dev
-	$(COMPUTING) -m '$(LONG) and not $(NODES) and not $(OTHER)' $(ARGS)
+	$(WAITING) -o testpaths=tests/systems -m 'systems and not soak' $(ARGS)
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,

@@ -84,7 +84,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
     def rank(item: pytest.Item) -> tuple[bool, ...]:
         names = marks(item)
-        return "systems" not in names, "docker" not in names, item.path in waiting, "alone" in names
+        is_quicker = (kind not in names for kind in ("systems", "docker", "netns"))
+        return *is_quicker, item.path in waiting, "alone" in names
 
     items.sort(key=rank)
 

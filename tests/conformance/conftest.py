@@ -66,11 +66,13 @@ class Variant:
 def _variants(name: str, module: str, runtime: str, spec: RunSpec | None = None) -> list[Any]:
     if spec is not None and CURRENT not in (None, name):
         return []
+    mark = getattr(pytest.mark, name if spec is None else "remote")
     return [
         pytest.param(
             Variant(name, module, runtime, firewall, spec),
             id=f"{name}-{firewall}",
-            marks=getattr(pytest.mark, name if spec is None else "remote"),
+            # netns tests the same rules faster, and the tests of Compose use iptables in Docker.
+            marks=[mark, pytest.mark.soak] if (name, firewall) == ("docker", "iptables") else mark,
         )
         for firewall in ("nft", "iptables")
     ]

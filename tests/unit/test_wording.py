@@ -36,7 +36,7 @@ def test_texts_avoid_unclear_phrases() -> None:
     listed = subprocess.run(
         ["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=True
     )
-    found = []
+    found, any_phrase = [], re.compile(rf"\b(?:{'|'.join(INSTEAD)})\b")
     for name in listed.stdout.splitlines():
         path = ROOT / name
         if path.suffix not in (".py", ".md", ".j2", ".js", ".toml", ".rs") or path == Path(
@@ -45,7 +45,7 @@ def test_texts_avoid_unclear_phrases() -> None:
             continue
         allowed = "|".join(words for start, words in ALLOWED.items() if name.startswith(start))
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
-            if allowed and re.search(allowed, line):
+            if not any_phrase.search(line.lower()) or (allowed and re.search(allowed, line)):
                 continue
             for phrase, instead in INSTEAD.items():
                 if match := re.search(rf"\b(?:{phrase})\b", line, re.IGNORECASE):
