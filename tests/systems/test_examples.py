@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import ROOT, SLOW_START, environment, first_conclusive, need
+from tests.cli.commands import ROOT, SLOW_START, environment, first_conclusive, first_loss, need
 from tests.packages import need_file, need_programs
 from tests.systems.runtimes import mainly
 
@@ -67,8 +67,8 @@ def test_in_netns_postgresql_passes(tmp_path: Path) -> None:
 @pytest.mark.timeout(1800)  # On a busy machine, each of its runs can take minutes.
 def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
     # More clients use more keys at once, so that the master that is cut off has one of them.
-    more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200 --seed 2 --test-count 8"
-    code, output = run("redis", more, tmp_path)
+    more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200"
+    code, output = first_loss(lambda seed: run("redis", f"{more} --seed {seed}", tmp_path), 2)
     assert code == 1 and "lost data" in output, output
 
 

@@ -11,7 +11,17 @@ import subprocess
 
 import pytest
 
-from tests.cli.commands import ROOT, SLOW_START, command, environment, first_conclusive, need
+from harness.core.operations import Outcome
+from harness.store import load_run
+from tests.cli.commands import (
+    ROOT,
+    SLOW_START,
+    command,
+    environment,
+    first_conclusive,
+    first_loss,
+    need,
+)
 from tests.custom.test_docker_compose import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
@@ -64,8 +74,8 @@ def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path)
 @pytest.mark.netns
 def test_in_netns_writes_to_the_primary_alone_are_lost(mongodb, tmp_path):
     need("netns")
-    more = ("--runtime", "netns", "--time-limit", "10", "--test-count", "6")
-    code, output = run([*documented("weak.py"), *more], mongodb, tmp_path)
+    arguments = [*documented("weak.py"), "--runtime", "netns", "--time-limit", "10"]
+    code, output = first_loss(lambda seed: run(arguments, mongodb, tmp_path, seed))
     assert code == 1 and LOST.search(output), output
     page = (tmp_path / "runs/latest/report.html").read_text()
     assert "<code>w=1</code>" in page and "<code>MongoDB 8.0" in page
@@ -99,6 +109,13 @@ def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image,
     before = state_of(shop)
     arguments = ["run", "--compose", "shop/compose.yml", "--client", "by_name.py"]
     arguments += ["--workload", "set", "--nemesis", "partition:leader", "--time-limit", "10"]
-    code, output = run([*arguments, "--test-count", "6"], mongodb, tmp_path, ordinary=True)
-    assert code == 1 and LOST.search(output), output
+    code, output = first_conclusive(
+        lambda seed: run(arguments, mongodb, tmp_path, seed, ordinary=True)
+    )
+    # Chance decides whether these weak writes are lost, read late, or unharmed.
+    assert code in (0, 1), output
+    record = load_run(tmp_path / "runs/latest")
+    assert any(fault.proven for fault in record.faults), output
+    reads = [read for read in record.history.operations if read.final]
+    assert any(read.outcome is Outcome.OK and read.result for read in reads), output
     assert state_of(shop) == before

@@ -13,7 +13,7 @@ import pytest
 from harness.core.findings import BROKEN_RULE
 from harness.runtime.host_python import libraries
 from harness.store import load_run
-from tests.cli.commands import ROOT, harness_process, need
+from tests.cli.commands import ROOT, SLOW_START, conclusive, harness_process, need
 from tests.packages import need_file
 
 ORDERS = ROOT / "examples" / "orders"
@@ -46,7 +46,7 @@ def run(out, *options):
 def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
     need("netns")
     assert len((ORDERS / "orders.py").read_text().splitlines()) < 50
-    done = run(tmp_path, *SHORT)
+    done = conclusive(harness_process, "run", *SHORT, SLOW_START, f"--out={tmp_path}", cwd=ORDERS)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.runtime.docker import compose
 from harness.store import load_run
-from tests.cli.commands import ROOT, harness_process, need
+from tests.cli.commands import ROOT, SLOW_START, harness_process, need
 from tests.packages import need_file
 
 pytestmark = pytest.mark.systems
@@ -42,7 +42,7 @@ def compose_file(image, programs, tmp_path):
 def assert_played(*system, cwd):
     url = "postgresql://postgres@{address:5432}/postgres"
     weak = "--isolation read-committed --promise serializable --nemesis none --time-limit 100"
-    done = harness_process("run", *system, "--sql", url, *weak.split(), cwd=cwd)
+    done = harness_process("run", *system, "--sql", url, SLOW_START, *weak.split(), cwd=cwd)
     assert done.returncode == 1, done.stdout + done.stderr
     anomalies = [it for result in load_run(cwd / "runs/latest").results for it in result.anomalies]
     assert any(it.played and it.played.repeated is not None for it in anomalies), done.stdout
