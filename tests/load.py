@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from unittest.mock import patch
 
-from harness.core.operations import Operation
+from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND
 from harness.engine.eventual_rules import EventualRules
 from harness.engine.injection import Injector
@@ -27,17 +27,29 @@ def load_until(is_enough: Callable[[Sequence[Operation]], bool]) -> AbstractCont
     return patch.object(Injector, "needs_load", needs_load)
 
 
+def load_until_written(least: int) -> AbstractContextManager[object]:
+    """Continues the load until this number of changes has succeeded."""
+
+    def is_enough(calls: Sequence[Operation]) -> bool:
+        acknowledged = (done.call for done in calls if done.outcome is Outcome.OK)
+        return sum(call.function.changes for call in acknowledged) >= least
+
+    return load_until(is_enough)
+
+
+def overload_ignored() -> AbstractContextManager[object]:
+    """For a wait that can never succeed. An overload during it would make the run inconclusive."""
+    return patch.object(Starvation, "is_mostly_starved", return_value=False)
+
+
 @contextmanager
 def rules_wait(limit_s: float) -> Iterator[None]:
-    """Shortens the wait for eventual rules. ``--recovery-timeout`` would also limit restarts.
-
-    A brief overload would cover most of so short a wait, and make the run inconclusive.
-    """
+    """Shortens the wait for eventual rules. ``--recovery-timeout`` would also limit restarts."""
     with (
         patch(
             "harness.engine.final_reads.EventualRules",
             lambda rules, nodes, ask, _limit_s: EventualRules(rules, nodes, ask, limit_s),
         ),
-        patch.object(Starvation, "is_mostly_starved", return_value=False),
+        overload_ignored(),
     ):
         yield

@@ -14,8 +14,9 @@ pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
 FAULTS = "partition:reject,kill,clock:jump,resources:io"
 
 
-def test_the_correct_cluster_passes(runtime: str, tmp_path: Path) -> None:
+def test_the_correct_cluster_passes(runtime: str, tmp_path: Path, monkeypatch) -> None:
     need(runtime)
+    monkeypatch.setattr("harness.reports.plain.COUNTS_EVERY_NS", 10**9)
     done = conclusive(
         harness,
         *("run", "--runtime", runtime, "--nemesis", FAULTS, "--nodes", "3"),

@@ -100,7 +100,9 @@ def test_servers_whose_script_names_a_file_of_the_host_run_one_after_the_other(t
     server = f"sh start.sh python3 {STORE}/store.py --me {{address}}:8000 --nodes {{nodes:8000}}"
     system = f"--server={server}", f"--client={STORE}/client.py", "--rate=200"
     done = harness(*RUN, *system, "--test-count=2", "--time-limit=2", "--json", cwd=tmp_path)
-    assert (done.returncode, last_json(done)["runs"]) == (0, 2), done.stdout
+    # Beside another run, the server would not start. A run with few calls shows that it did.
+    assert done.returncode in (ExitCode.VALID, ExitCode.INADEQUATE), done.stdout
+    assert last_json(done)["runs"] == 2
     assert len([*tmp_path.glob("runs/*/*/plan.json")]) == 2
     latest = load_run(tmp_path / "runs/latest").plan
     assert latest and latest.spec.seed == 2

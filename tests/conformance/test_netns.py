@@ -48,7 +48,7 @@ async def main():
             await cluster.processes.launch(node, ServerSpec((place.python, "-c", server)))
         network = cluster.network
         await network.shape("a", {("n2", "n1"): LinkBehaviour(30_000_000)})
-        assert await network.round_trip(("n1", "n2")) >= 30_000_000
+        assert await network.round_trip(("n1", "n2"), 60.0) >= 30_000_000
         await network.cut("a", {"n2": frozenset({"n1"})})
         through = await network.probe([("n1", "n2")], 0.5) | await network.probe([("n2", "n1")], 10)
         assert list(through.values()) == [False, True], through
@@ -192,7 +192,7 @@ def test_packets_pass_when_the_shaping_helper_dies(tmp_path: Path) -> None:
         async with NetnsRuntime().provision(Provision("helper", link, tmp_path)) as cluster:
             network = cluster.network
             await network.shape("a", slow)
-            assert (await network.round_trip(link) or 0) >= 80_000_000
+            assert (await network.round_trip(link, 60.0) or 0) >= 80_000_000
             below = descendants(os.getpid()) - others
             [helper] = [pid for pid in below if "delayer" in command_line(pid)]
             counted = (await network.shaped())[link]
@@ -200,7 +200,7 @@ def test_packets_pass_when_the_shaping_helper_dies(tmp_path: Path) -> None:
             eventually(lambda: helper not in parents())
 
             async def is_not_delayed() -> bool:
-                took = await network.round_trip(link)
+                took = await network.round_trip(link, 60.0)
                 assert took is not None
                 return took < 80_000_000
 
@@ -209,7 +209,7 @@ def test_packets_pass_when_the_shaping_helper_dies(tmp_path: Path) -> None:
                 await network.shaped()
             # The next request starts a new helper, and the counts continue.
             await network.shape("a", slow)
-            assert (await network.round_trip(link) or 0) >= 80_000_000
+            assert (await network.round_trip(link, 60.0) or 0) >= 80_000_000
             after = (await network.shaped())[link]
             assert (after.delayed, after.lost) == (counted.delayed + 1, counted.lost)
 

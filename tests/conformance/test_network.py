@@ -12,7 +12,7 @@ import itertools
 import pytest
 
 from harness.core.cluster import CLIENTS, CountsTraffic, Link
-from tests.conformance.conftest import NODES, World
+from tests.conformance.conftest import NODES, World, until
 
 ALL = tuple(itertools.permutations(NODES, 2))
 ONE = ("n1", "n2")
@@ -64,12 +64,16 @@ def test_traffic_is_counted_without_dropping_it(world: World) -> None:
         network = world.cluster.network
         assert isinstance(network, CountsTraffic)
         before = await network.dropped()
-        counting = asyncio.create_task(network.traffic(0.3))
-        while not counting.done():
-            assert await world.ask_peer("n1", "n3") == "hello"
-        counts = counting.result()
-        assert counts["n1", "n3"] and counts["n3", "n1"]
-        assert not counts.get(("n2", "n3"))
+
+        async def is_counted() -> bool:
+            counting = asyncio.create_task(network.traffic(0.3))
+            while not counting.done():
+                assert await world.ask_peer("n1", "n3") == "hello"
+            counts = counting.result()
+            assert not counts.get(("n2", "n3"))
+            return bool(counts.get(("n1", "n3")) and counts.get(("n3", "n1")))
+
+        await until(is_counted)
         assert await network.dropped() == before
 
     world.run(body())

@@ -126,7 +126,7 @@ def test_interrupted(
 def test_a_bug_in_the_harness(runtime: str, tmp_path: Path) -> None:
     need(runtime)
     run = Run(runtime, tmp_path, 3, prologue=RAISES)
-    run.until(lambda: run.phase() == "warm-up")
+    run.until(lambda: run.phase() not in ("", "set-up"))
     output = run.ended()
     assert run.left() == [], output
     assert run.process.returncode == 70, output

@@ -1,4 +1,4 @@
-"""Sets in a database behind an API, and a worker that exits whenever it misses the database."""
+"""Sets in a database behind an API, and a worker that exits whenever the database is down."""
 
 import os
 import socket
@@ -53,5 +53,7 @@ if __name__ == "__main__":
         serve(9000, store)
     if role == "api":
         serve(8000, lambda line: ask(place, line))
-    while ask(place, "jobs\n"):
+    while True:
+        with suppress(TimeoutError, ConnectionResetError, BrokenPipeError):  # It may only be slow.
+            ask(place, "jobs\n")
         time.sleep(0.1)

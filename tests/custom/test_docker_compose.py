@@ -30,6 +30,7 @@ from harness.runtime.docker import compose
 from tests import audit
 from tests.cli.commands import harness as run_command
 from tests.custom.test_client_network import SCRIPT, Store, get
+from tests.load import load_until_written
 from tests.long_lease import lengthen
 
 pytestmark = pytest.mark.docker
@@ -139,11 +140,12 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
         "from tests.custom.test_client_network import Store as Base\nclass Store(Base): ...\n"
     )
     before = state_of(shop)
-    done = run_command(
-        *("run", "--compose", file, "--client", "client.py"),
-        *("--nemesis", "none", "--time-limit", "2"),
-        cwd=tmp_path,
-    )
+    with load_until_written(50):
+        done = run_command(
+            *("run", "--compose", file, "--client", "client.py"),
+            *("--nemesis", "none", "--time-limit", "2"),
+            cwd=tmp_path,
+        )
     assert done.returncode == 0, done.stdout + done.stderr
     assert state_of(shop) == before
     output = " ".join(done.stdout.split())

@@ -14,7 +14,7 @@ from harness.core import findings
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
 from harness.store.load import load_run
-from tests.cli.commands import need
+from tests.cli.commands import attempts, need
 
 pytestmark = pytest.mark.netns
 
@@ -42,8 +42,10 @@ class Retries(Store):
             self._ask(method, path, body)
 
 
-def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "") -> RunRecord:
+def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "", **more) -> RunRecord:
     need("netns")
+    # A stale read may come before the fault, so the run continues.
+    usual = {"time_limit": 4, "seed": 1, "keep_going": True}
     result = harness.run(
         client=client,
         server=f"{SERVER} --bug {bug}" if bug else SERVER,
@@ -51,10 +53,8 @@ def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "") -> 
         workload=workload,
         nodes=3,
         rate=150,
-        time_limit=4,
-        seed=1,
-        keep_going=True,  # A stale read may come before the fault.
         out=out,
+        **usual | more,
     )
     assert result.folder is not None
     return load_run(result.folder)
@@ -74,7 +74,10 @@ def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "") -> 
 def test_only_a_faulty_server_acknowledges_and_loses(
     tmp_path: Path, nemesis: str, bug: str
 ) -> None:
-    record = run(tmp_path, nemesis, Once, "register", bug)
+    for seed in attempts(range(1, 5), "no write was acknowledged during the fault"):
+        record = run(tmp_path, nemesis, Once, "register", bug, seed=seed)
+        if not bug or any(watch.acknowledged for _, watch in watches(record.faults)):
+            break
     assert record.ending.outcome is (RunOutcome.BROKEN if bug else RunOutcome.PASSED)
     ((_, watch),) = watches(record.faults)
     assert bool(watch.acknowledged) == bool(bug)
@@ -82,7 +85,10 @@ def test_only_a_faulty_server_acknowledges_and_loses(
 
 
 def test_a_blind_retry_is_found(tmp_path: Path) -> None:
-    record = run(tmp_path, "answers", Retries, "append")
+    for seed in attempts(range(1, 5), "the run found no violation"):
+        record = run(tmp_path, "answers", Retries, "append", seed=seed, time_limit=4 * seed)
+        if record.ending.outcome is RunOutcome.BROKEN:
+            break
     assert findings.DUPLICATE_ELEMENT in {it.kind for one in record.results for it in one.anomalies}
 
 

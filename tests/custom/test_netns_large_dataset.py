@@ -8,6 +8,7 @@ import harness
 from harness.core.outcome import RunOutcome
 from harness.store import load_run
 from tests.cli.commands import need
+from tests.load import load_until_written
 
 pytestmark = pytest.mark.netns
 
@@ -45,16 +46,17 @@ class Cutting(Blobs):
 )
 def test_a_cut_value_is_a_violation(library, outcome, words, tmp_path):
     need("netns")
-    result = harness.run(
-        embedded=library,
-        dataset="large",
-        nemesis="none",
-        concurrency=2,
-        time_limit=3,
-        operation_timeout=60,
-        seed=1,
-        out=tmp_path,
-    )
+    with load_until_written(50):
+        result = harness.run(
+            embedded=library,
+            dataset="large",
+            nemesis="none",
+            concurrency=2,
+            time_limit=3,
+            operation_timeout=60,
+            seed=1,
+            out=tmp_path,
+        )
     assert result.folder
     ending = load_run(result.folder).ending
     assert ending.outcome is outcome

@@ -6,6 +6,7 @@ The first node is always the leader. It keeps its data in a file, or only in mem
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
@@ -18,6 +19,7 @@ from harness.core import findings
 from harness.core.operations import Outcome
 from harness.store.load import load_run
 from tests.cli.commands import need
+from tests.load import overload_ignored
 
 pytestmark = pytest.mark.netns
 
@@ -83,20 +85,21 @@ def test_every_key_is_read_although_followers_refuse(
     need("netns")
     (tmp_path / "store.py").write_text(STORE)
     file = "{data}/data.json" if durable else "-"
-    result = harness.run(
-        server=f"python3 {tmp_path}/store.py {{index}} {file}",
-        client=Client,
-        nemesis="kill:all",
-        runtime="netns",
-        nodes=3,
-        rate=300,
-        time_limit=10,
-        seed=1,
-        promise=promise,
-        recovery_timeout=30 if promise == "linearizable" else 10,
-        keep_going=True,
-        out=tmp_path / "runs",
-    )
+    with nullcontext() if durable else overload_ignored():
+        result = harness.run(
+            server=f"python3 {tmp_path}/store.py {{index}} {file}",
+            client=Client,
+            nemesis="kill:all",
+            runtime="netns",
+            nodes=3,
+            rate=300,
+            time_limit=10,
+            seed=1,
+            promise=promise,
+            recovery_timeout=30 if promise == "linearizable" else 10,
+            keep_going=True,
+            out=tmp_path / "runs",
+        )
     (folder,) = (path.parent for path in (tmp_path / "runs").rglob("plan.json"))
     record = load_run(folder)
     operations = record.history.operations

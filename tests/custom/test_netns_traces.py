@@ -11,6 +11,7 @@ from harness.core.verdict import IDLE
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices
 from tests.cli.commands import ROOT, need
+from tests.load import load_until_written
 
 pytestmark = pytest.mark.netns
 
@@ -35,17 +36,19 @@ class Raft:
 def test_traces_are_checked_or_the_verdict_says_why_not(tmp_path):
     need("netns")
     (tmp_path / "raft_client.py").write_text(CLIENT)
-    result = harness.run(
-        server=f"env PYTHONPATH={ROOT} {sys.executable} -m harness.target.server --bug early-ack "
-        "--node {node} --home {home} --peers {nodes:{node}={address}:7000}",
-        client=str(tmp_path / "raft_client.py"),
-        runtime="netns",
-        nodes=3,
-        nemesis="none",
-        time_limit=2,
-        keep_going=True,
-        out=tmp_path,
-    )
+    with load_until_written(50):
+        result = harness.run(
+            server=f"env PYTHONPATH={ROOT} {sys.executable} -m harness.target.server "
+            "--bug early-ack --node {node} --home {home} --peers {nodes:{node}={address}:7000}",
+            client=str(tmp_path / "raft_client.py"),
+            runtime="netns",
+            nodes=3,
+            nemesis="none",
+            time_limit=2,
+            seed=1,
+            keep_going=True,
+            out=tmp_path,
+        )
     folder = tmp_path / "latest"
     for results in (result.results, judge(folder, Choices()).record.results):
         assert {it.checker: it.word for it in results}["majority-commit"] == "invalid"

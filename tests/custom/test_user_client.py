@@ -250,9 +250,14 @@ def test_a_method_that_hangs_times_out() -> None:
         def write(self, key: str, value: int) -> None:
             free.wait(30)
 
-    done = invoke(
-        Hanging, Call("write", "k", 1), Call("read", "slow"), Call("read", "k"), timeout_s=0.2
-    )
+    async def act() -> list[Completion]:
+        client = UserClient(Hanging, NODE)
+        limits_s = {Call("write", "k", 1): 0.2, Call("read", "slow"): 0.2, Call("read", "k"): 20}
+        done = [await client.invoke(call, limit_s) for call, limit_s in limits_s.items()]
+        await client.close()
+        return done
+
+    done = asyncio.run(act())
     free.set()
     assert [it.outcome for it in done] == [Outcome.INFO, Outcome.FAIL, Outcome.OK]
     assert done[0].error == "timed out"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -93,5 +94,5 @@ def test_nodes_that_all_time_out_do_not_count_as_agreeing(monkeypatch):
     target = maelstrom.MaelstromTarget(TargetOptions(server="node", workload="broadcast"))
     monkeypatch.setattr(target, "_ask_all", ask_all)
     monkeypatch.setattr(maelstrom, "SETTLE_S", 120)
-    asyncio.run(target.await_ready(None, 120))
+    asyncio.run(target.await_ready(Mock(), 120))
     assert not rounds

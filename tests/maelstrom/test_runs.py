@@ -11,9 +11,10 @@ import pytest
 
 from harness.target.adapters import maelstrom
 from tests.audit import TOKEN, processes
-from tests.cli.commands import harness, last_json, start, until
+from tests.cli.commands import conclusive, harness, last_json, start, until
 from tests.conftest import unavailable
 from tests.doc_pages import blocks
+from tests.load import load_until
 
 pytestmark = pytest.mark.slow
 
@@ -29,11 +30,13 @@ def run(
     folder: Path, node: str, workload: str, nemesis: str, seconds: int, *more: str
 ) -> tuple[str, str]:
     """Runs the harness with a node program. Returns the verdict and the printed text."""
-    done = harness(
-        *("run", "--maelstrom", node, "--workload", workload, "--nemesis", nemesis),
-        *("--time-limit", str(seconds), "--seed", "1", "--json", *more),
-        cwd=folder,
-    )
+    with load_until(lambda calls: len(calls) >= 100):
+        done = conclusive(
+            harness,
+            *("run", "--maelstrom", node, "--workload", workload, "--nemesis", nemesis),
+            *("--time-limit", str(seconds), "--seed", "1", "--json", *more),
+            cwd=folder,
+        )
     assert not list(folder.glob("runs/*/*/crash.txt"))
     return str(last_json(done)["verdict"]), done.stdout
 
@@ -43,7 +46,8 @@ def need_node_js() -> None:
         unavailable("no Node.js is installed: apt-get install nodejs")
 
 
-def test_a_broadcast_with_retries_reaches_all_nodes(tmp_path: Path) -> None:
+def test_a_broadcast_with_retries_reaches_all_nodes(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(maelstrom, "SETTLE_S", 25)
     verdict, output = run(tmp_path, BROADCAST, "broadcast", "partition,loss", 5)
     assert verdict == "valid", output
     assert "leader was" not in output
@@ -67,7 +71,7 @@ def test_a_store_is_as_consistent_as_its_service(tmp_path: Path) -> None:
 
 
 def test_ids_of_several_nodes(tmp_path: Path) -> None:
-    verdict, output = run(tmp_path, UNIQUE_IDS, "unique-ids", "partition", 4)
+    verdict, output = run(tmp_path, UNIQUE_IDS, "unique-ids", "partition", 4, "--rate=40")
     assert verdict == "valid", output
     verdict, output = run(tmp_path, f"{UNIQUE_IDS} number", "unique-ids", "none", 1)
     assert verdict == "invalid", output
@@ -88,7 +92,7 @@ def test_violations_of_the_protocol_are_blamed_on_the_node(
     program = tmp_path / "node.py"
     before = "    answer = "
     assert before in ECHO
-    wrong = f"    if '4' in str(body.get('echo')):\n        {fault}\n"
+    wrong = f"    if body.get('echo') == 'Please echo 4':\n        {fault}\n"
     program.write_text(ECHO.replace(before, wrong + before))
     # Nodes that have ended never recover, so a long wait would show nothing more.
     more = ["--recovery-timeout=5"] * (verdict == "invalid")

@@ -126,7 +126,9 @@ async def running(
 ) -> AsyncIterator[tuple[Loopback, RaftTarget]]:
     """Starts a cluster, and returns it as soon as it serves. Ends its processes afterwards."""
     cluster = Loopback(folder, [f"n{number}" for number in range(1, count + 1)])
-    target = RaftTarget(options or TargetOptions())
+    # On a busy machine, a leader with the default time-out would step down in the middle of a test.
+    patient = TargetOptions(election_timeout_ms=(1500, 2500) if count > 1 else ())
+    target = RaftTarget(options or patient)
     try:
         for node in cluster.nodes:
             spec = target.server(cluster.place(node))

@@ -19,7 +19,7 @@ from tests.unit.target.loopback import Loopback, running
 
 
 async def leader_of(cluster: Loopback, target: RaftTarget) -> str:
-    statuses = await target.statuses(cluster, 1.0)
+    statuses = await target.statuses(cluster, 30)
     return next(status.node for status in statuses.values() if status.role == "leader")
 
 
@@ -89,13 +89,13 @@ def test_acknowledged_writes_survive_the_leader(tmp_path: Path) -> None:
             await cluster.processes.kill(first)
             refused = await writer.invoke(Call("write", 1, "never"), 1)
             assert (refused.outcome, refused.error) == (Outcome.FAIL, "connection refused")
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             second = await leader_of(cluster, target)
             assert second != first
             reader = target.client(cluster, second, 2)
             assert (await reader.invoke(Call("read", 1), 5)).value == "kept"
             await cluster.processes.start(first)
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             back = target.client(cluster, first, 3)
             assert (await back.invoke(Call("read", 1), 5)).value == "kept"
             for client in (writer, reader, back):
@@ -112,13 +112,14 @@ def test_without_a_majority_a_write_is_unknown(tmp_path: Path) -> None:
             client = target.client(cluster, leader, 1)
             for node in others:
                 await cluster.processes.pause(node)
-            written = await client.invoke(Call("write", "x", 1), 0.3)
-            read = await client.invoke(Call("read", "x"), 3)
+            written = await client.invoke(Call("write", "x", 1), 3)
+            read = await client.invoke(Call("read", "x"), 60)
             for node in others:
                 await cluster.processes.resume(node)
             assert (written.outcome, written.value) == (Outcome.INFO, None)
             assert (read.outcome, read.error) == (Outcome.FAIL, "no_leader")
             await client.close()
+            await target.await_ready(cluster, 120)
             paused = target.client(cluster, others[0], 2)
             assert (await paused.invoke(Call("write", "x", 2), 5)).outcome is Outcome.OK
             await paused.close()

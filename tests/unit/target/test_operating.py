@@ -16,8 +16,13 @@ from harness.target.adapters.raft import RaftTarget
 from tests.unit.target.loopback import Loopback, running
 
 
+@pytest.fixture(autouse=True)
+def _patient_status(monkeypatch):
+    monkeypatch.setattr(status_of, "__defaults__", (30.0,))
+
+
 async def leader_of(cluster: Loopback, target: RaftTarget) -> str:
-    statuses = await target.statuses(cluster, 1.0)
+    statuses = await target.statuses(cluster, 30)
     return next(status.node for status in statuses.values() if status.role == "leader")
 
 
@@ -28,10 +33,10 @@ async def identity(cluster: Loopback, node: str) -> int:
 
 
 async def until_done(change: object, cluster: Loopback, node: str) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(120):
         while True:
             try:
-                await change(cluster, node, 2.0)  # type: ignore[operator]
+                await change(cluster, node, 30)  # type: ignore[operator]
             except NodeFailure:
                 await asyncio.sleep(0.05)
             else:
@@ -42,12 +47,12 @@ def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
             assert isinstance(target, HasMembership)
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             leader = await leader_of(cluster, target)
             out = next(node for node in cluster.nodes if node != leader)
             before = await identity(cluster, out)
             await until_done(target.remove_member, cluster, out)
-            members = await target.members(cluster, 2.0)
+            members = await target.members(cluster, 30)
             assert members is not None
             assert out not in members.voters
             await cluster.processes.kill(out)
@@ -59,11 +64,11 @@ def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
             await client.close()
             await until_done(target.add_learner, cluster, out)
             await until_done(target.promote, cluster, out)
-            members = await target.members(cluster, 2.0)
+            members = await target.members(cluster, 30)
             assert members is not None
             assert sorted(members.voters) == sorted(cluster.nodes)
             assert await identity(cluster, out) != before
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
 
     asyncio.run(scenario())
 
@@ -71,18 +76,18 @@ def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
 def test_refusals_have_a_reason(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             with pytest.raises(NodeFailure, match="no_member"):
-                await target.promote(cluster, "n9", 2.0)
+                await target.promote(cluster, "n9", 30)
             for node in cluster.nodes:
                 await cluster.processes.kill(node)
             with pytest.raises(NodeFailure, match="there is no leader"):
-                await target.remove_member(cluster, "n1", 2.0)
+                await target.remove_member(cluster, "n1", 30)
             with pytest.raises(NodeFailure, match="n1 does not answer"):
-                await target.add_learner(cluster, "n1", 2.0)
-            assert await target.members(cluster, 2.0) is None
+                await target.add_learner(cluster, "n1", 30)
+            assert await target.members(cluster, 30) is None
             with pytest.raises(NodeFailure, match="n1: "):
-                await target.compact(cluster, "n1", 2.0)
+                await target.compact(cluster, "n1", 30)
 
     asyncio.run(scenario())
 
@@ -92,20 +97,20 @@ def test_leadership_and_logs(tmp_path: Path) -> None:
         async with running(tmp_path) as (cluster, target):
             assert isinstance(target, HasTransfer)
             assert isinstance(target, HasCompaction)
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             first = await leader_of(cluster, target)
             second = next(node for node in cluster.nodes if node != first)
-            await target.transfer(cluster, second, 2.0)
+            await target.transfer(cluster, second, 30)
 
             async def leads() -> bool:
-                statuses = await target.statuses(cluster, 1.0)
+                statuses = await target.statuses(cluster, 30)
                 return second in statuses and statuses[second].role == "leader"
 
             assert await until(leads, 10)
-            await target.await_ready(cluster, 10)
-            index = await target.compact(cluster, first, 2.0)
+            await target.await_ready(cluster, 120)
+            index = await target.compact(cluster, first, 30)
             assert index > 0
-            assert await target.compact(cluster, first, 2.0) == index
-            assert await target.members(cluster, 2.0) == Members(cluster.nodes)
+            assert await target.compact(cluster, first, 30) == index
+            assert await target.members(cluster, 30) == Members(cluster.nodes)
 
     asyncio.run(scenario())

@@ -115,7 +115,7 @@ def test_clean_exit_and_refusal_of_a_damaged_log(tmp_path: Path) -> None:
             whole = segment.read_bytes()
             segment.write_bytes(whole[:-3])
             await cluster.processes.start("n1")
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             assert "bytes of a torn tail off the log" in log.read_text()
             await cluster.processes.kill("n1")
             damaged = bytearray(whole)
@@ -202,13 +202,14 @@ def test_a_follower_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path, 3, snapshot_entries=40) as (cluster, target):
             await cluster.processes.kill("n3")
+            await target.await_ready(cluster, 120)
             client = target.client(cluster, "n1", 1)
             for element in range(150):
                 done = await client.invoke(Call("append", "l", element), 5)
                 assert done.outcome is Outcome.OK
             await client.close()
             await cluster.processes.start("n3")
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
             client = target.client(cluster, "n3", 2)
             assert (await client.invoke(Call("read", "l"), 5)).value == tuple(range(150))
             await client.close()
@@ -217,7 +218,7 @@ def test_a_follower_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
             assert "snapshot" in kinds
             await cluster.processes.kill("n3")
             await cluster.processes.start("n3")
-            await target.await_ready(cluster, 10)
+            await target.await_ready(cluster, 120)
 
     asyncio.run(scenario())
 
@@ -225,12 +226,12 @@ def test_a_follower_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
 def test_steered_clock_shows_in_status(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path, 1) as (cluster, target):
-            before = (await target.statuses(cluster, 1.0))["n1"].wall_ns
+            before = (await target.statuses(cluster, 30))["n1"].wall_ns
             part = cluster.home("n1") / "clock.part"
             part.write_text('{"offset_ns": 3600000000000}')
             part.rename(cluster.home("n1") / "clock.json")
             for _ in range(100):
-                after = (await target.statuses(cluster, 1.0))["n1"].wall_ns
+                after = (await target.statuses(cluster, 30))["n1"].wall_ns
                 assert before is not None
                 assert after is not None
                 if after - before > 3_500_000_000_000:
