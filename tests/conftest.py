@@ -84,7 +84,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
     def rank(item: pytest.Item) -> tuple[bool, ...]:
         names = marks(item)
-        is_quicker = (kind not in names for kind in ("systems", "docker", "netns"))
+        is_quicker = "systems" not in names, "docker" not in names, not names & {"systems", "netns"}
         return *is_quicker, item.path in waiting, "alone" in names
 
     items.sort(key=rank)
