@@ -14,9 +14,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.core.run import RunRecord
 from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.leftovers import dead_runs, remove
 from harness.runtime.netns import NetnsRuntime
+from harness.store.load import load_run
 from tests.audit import TOKEN, groups, mounts, on_engine, processes, tables
 from tests.cli.commands import SLOW_START
 
@@ -164,3 +166,22 @@ def sweep(runtime: str) -> list[str]:
         return [words for run_id in dead_runs(engine) for words in remove(engine, run_id)]
     finally:
         engine.close()
+
+
+RAISES = """
+from harness.workloads.register import Register
+def next_call(self, thread, given=Register.next):
+    self.calls = getattr(self, "calls", 0) + 1
+    if self.calls > 200:
+        raise ZeroDivisionError("on purpose")
+    return given(self, thread)
+Register.next = next_call
+"""
+
+
+def recorded(run: Run) -> RunRecord:
+    """Returns the record that the run has stored, which must contain operations."""
+    assert run.folder is not None
+    record = load_run(run.folder)
+    assert len(record.history) > 5
+    return record

@@ -11,9 +11,9 @@ from playwright.sync_api import Page, expect
 
 from harness.core.verdict import Moment
 from tests.browser.conftest import Open
-from tests.browser.test_report import WIDE, about, drag
+from tests.browser.plots import WIDE, about, drag
 from tests.unit.reports import records
-from tests.unit.reports.test_events import with_logs
+from tests.unit.reports.logs import with_logs
 
 pytestmark = pytest.mark.browser
 ROWS, SELECTED = "#list > div", "[aria-selected=true]"

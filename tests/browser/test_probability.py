@@ -7,7 +7,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Locator, expect
 
 from tests.browser.conftest import Open, Opened
-from tests.browser.test_report import WIDE
+from tests.browser.plots import WIDE
 from tests.unit.reports import explanations, records
 
 pytestmark = pytest.mark.browser

@@ -4,35 +4,16 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Any
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Page, expect
+from playwright.sync_api import expect
 
 from tests.browser.conftest import Open
+from tests.browser.plots import WIDE, about, drag
 from tests.unit.reports import records
 
 pytestmark = pytest.mark.browser
-WIDE = {"width": 1240, "height": 900}
-
-
-def drag(page: Page, plot: str, start: float, end: float) -> None:
-    """Drags the mouse over a plot. ``start`` and ``end`` are shares of its width, from 0 to 1."""
-    over = page.locator(f"{plot} .u-over")
-    over.scroll_into_view_if_needed()
-    box = over.bounding_box()
-    assert box is not None
-    y = box["y"] + box["height"] / 2
-    page.mouse.move(box["x"] + box["width"] * start, y)
-    page.mouse.down()
-    page.mouse.move(box["x"] + box["width"] * (start + end) / 2, y)
-    page.mouse.move(box["x"] + box["width"] * end, y)
-    page.mouse.up()
-
-
-def about(start: float, end: float) -> Any:
-    return [pytest.approx([start, end], abs=0.2)] * 5
 
 
 def test_one_request_and_a_silent_console(open_report: Open) -> None:

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import mkdtemp
@@ -185,3 +186,30 @@ def _evaluate(expression: str, values: dict[str, str]) -> object:
         return operator or (token if token.startswith("'") else repr(values.get(token, "")))
 
     return eval(_TOKEN.sub(translate, expression).strip(), {"always": lambda: True})
+
+
+PROGRAMS = {
+    # Like the builds of setup-python outside their usual folder, it needs help to find libpython.
+    "python": f"""
+        [ "${{LD_LIBRARY_PATH%%:*}}" = "${{0%/bin/python}}/lib" ] || exit 127
+        if [ "$3" = pip ]; then shift 3; exec "${{0%/*}}/pip" "$@"; fi
+        exec {sys.executable} "$@"
+    """,
+    "cargo": "exit 127",
+    "pip": """
+        echo "pip $*"
+        if [ "$1" = wheel ]; then mkdir -p "$5" && echo core >"$5/core.whl"; fi
+    """,
+    # Prints its arguments, and adds a line to the results.
+    "harness": """
+        [ "${LD_LIBRARY_PATH%%:*}" = "${0%/bin/harness}/lib" ] || exit 127
+        printf '<%s>' "$@"
+        mkdir -p "${2#--out=}"
+        echo "$MARK" >>"${2#--out=}/results.sqlite"
+    """,
+}
+
+
+def install(github: GitHub, name: str, script: str) -> None:
+    (github.programs / name).write_text(f"#!/bin/sh\n{script}\n")
+    (github.programs / name).chmod(0o755)

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import ROOT
-from tests.cli.github import GitHub, Job
+from tests.cli.github import PROGRAMS, GitHub, Job, install
 from tests.conftest import unavailable
 from tests.doc_pages import blocks
 
@@ -37,26 +37,10 @@ out = "results"
 """
 EMPTY = {"harness.toml": ""}
 
-PROGRAMS = {
-    # Like the builds of setup-python outside their usual folder, it needs help to find libpython.
-    "python": f"""
-        [ "${{LD_LIBRARY_PATH%%:*}}" = "${{0%/bin/python}}/lib" ] || exit 127
-        if [ "$3" = pip ]; then shift 3; exec "${{0%/*}}/pip" "$@"; fi
-        exec {sys.executable} "$@"
-    """,
-    "cargo": "exit 127",
-    "pip": """
-        echo "pip $*"
-        if [ "$1" = wheel ]; then mkdir -p "$5" && echo core >"$5/core.whl"; fi
-    """,
-    # Prints its arguments, and adds a line to the results.
-    "harness": """
-        [ "${LD_LIBRARY_PATH%%:*}" = "${0%/bin/harness}/lib" ] || exit 127
-        printf '<%s>' "$@"
-        mkdir -p "${2#--out=}"
-        echo "$MARK" >>"${2#--out=}/results.sqlite"
-    """,
-}
+
+def failures(job: Job) -> list[dict[str, object]]:
+    (line,) = [it for it in job.log.splitlines() if it.startswith("{")]
+    return list(json.loads(line)["failures"])
 
 
 @pytest.fixture
@@ -66,16 +50,6 @@ def github(tmp_path: Path) -> GitHub:
     for name, script in PROGRAMS.items():
         install(made, name, script)
     return made
-
-
-def install(github: GitHub, name: str, script: str) -> None:
-    (github.programs / name).write_text(f"#!/bin/sh\n{script}\n")
-    (github.programs / name).chmod(0o755)
-
-
-def failures(job: Job) -> list[dict[str, object]]:
-    (line,) = [it for it in job.log.splitlines() if it.startswith("{")]
-    return list(json.loads(line)["failures"])
 
 
 def test_the_suite_of_the_readme_passes(github: GitHub) -> None:

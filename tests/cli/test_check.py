@@ -17,15 +17,12 @@ from typing import Any
 import pytest
 
 from harness.cli import main
-from harness.core.events import FaultChanged, LoadBegan
-from harness.core.faults import FaultRecord, Proof
-from harness.core.operations import Call, Complete, Completion, Event, Invoke, Outcome
-from harness.core.plan import Plan, RunSpec
-from harness.core.run import Ending
-from harness.core.verdict import CheckResult, ExitCode, Verdict
-from harness.store import Header, HistoryWriter, RunFolder, load_run
-from harness.store.run import save_judgement
+from harness.core.faults import Proof
+from harness.core.operations import Event
+from harness.core.verdict import ExitCode
+from harness.store import Header, HistoryWriter, load_run
 from tests.cli.commands import command, environment, install, start
+from tests.cli.files import TOOK_EFFECT, answered, stored_run
 from tests.property.samples import register_events
 
 pytestmark = pytest.mark.slow
@@ -37,20 +34,6 @@ def history(path: Path, events: Iterable[Event], model: str | None = None) -> Pa
         writer.write(event)
     writer.close()
     return path
-
-
-def answered(*calls: tuple[str, Any]) -> list[Event]:
-    """Returns the events of one process that makes these calls, one after the other.
-
-    For a read, the given value is its result. For other calls it is the argument.
-    """
-    events: list[Event] = []
-    for f, value in calls:
-        at = len(events)
-        argument, result = (None, value) if f == "read" else (value, None)
-        events.append(Invoke(at, 0, "n1", at * 10, Call(f, "k", argument)))
-        events.append(Complete(at + 1, at, at * 10 + 5, Completion(Outcome.OK, result)))
-    return events
 
 
 @pytest.fixture
@@ -363,30 +346,6 @@ def test_a_check_of_more_than_a_second_shows_its_progress(
 
 
 # -- runs -----------------------------------------------------------------------------------------
-
-PLAN = Plan(
-    RunSpec(nemeses=("partition",), nodes=3, min_ok_during=1), "netns", ("n1", "n2", "n3"), ()
-)
-TOOK_EFFECT = Proof(True, "41 packets were dropped")
-UNDONE = Proof(True, "packets pass")
-
-
-def stored_run(
-    out: Path, events: Iterable[Event], *, effect: Proof = TOOK_EFFECT, finished: bool = True
-) -> Path:
-    folder = RunFolder.create(out, PLAN.spec)
-    folder.save_plan(PLAN)
-    folder(LoadBegan(0, "register", ("linearizable",)))
-    for event in events:
-        folder(event)
-    fault = FaultRecord("F1", "partition", 0, 0, 50, "n1 | n2 n3", {}, effect, UNDONE)
-    folder(FaultChanged(0, fault))
-    liveness = CheckResult("liveness", Verdict.VALID, "every node served")
-    if finished:
-        folder.finish(1000)
-        save_judgement(folder.path, Ending("valid", ExitCode.VALID, "Fine."), [liveness])
-    folder.close()
-    return folder.path
 
 
 WRITES = [("write", value) for value in range(10, 20)]

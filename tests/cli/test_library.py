@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -13,8 +11,8 @@ import harness
 from harness.cli.new import KINDS
 from harness.core.errors import UsageError
 from harness.runs.plan.config import with_file
-from tests.cli.commands import environment
 from tests.cli.commands import harness as command
+from tests.cli.commands import run_pytest
 
 pytestmark = pytest.mark.slow
 
@@ -40,17 +38,6 @@ def test_run_works_inside_an_event_loop(tmp_path: Path) -> None:
 def test_an_unknown_option_is_an_error() -> None:
     with pytest.raises(UsageError, match="unknown option 'nemesys': did you mean nemesis"):
         harness.run(nemesys="kill")
-
-
-def run_pytest(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", *arguments],
-        cwd=folder,
-        env=environment(),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
 
 
 def test_the_files_that_new_writes_pass_their_tests(tmp_path: Path) -> None:

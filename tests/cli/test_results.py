@@ -6,8 +6,7 @@ from pathlib import Path
 
 import harness
 from tests.cli.commands import harness as command
-from tests.cli.commands import last_json
-from tests.cli.test_library import run_pytest
+from tests.cli.commands import last_json, run_pytest
 
 SIMULATED = ("run", "--runtime", "sim", "--nodes", "3", "--time-limit", "4", "--seed", "1")
 

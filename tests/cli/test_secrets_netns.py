@@ -12,8 +12,7 @@ import pytest
 
 from harness.core.files import is_private
 from tests.cli.commands import harness, harness_process, need
-from tests.cli.github import GitHub
-from tests.cli.test_action import PROGRAMS, install
+from tests.cli.github import PROGRAMS, GitHub, install
 
 pytestmark = [pytest.mark.slow, pytest.mark.netns]
 

@@ -22,7 +22,7 @@ from harness.runs.search.guided import GuidedSearch
 from harness.runs.search.swarm import swarm, with_enough_nodes
 from harness.store import load_run
 from tests.cli.commands import harness
-from tests.unit.core.test_extras import for_ever
+from tests.unit.core.endless import for_ever
 
 APPEND = ("txn", "[[:append 3 7]]", "[[:append 3 7]]")
 READ = ("txn", "[[:r 3 nil]]")

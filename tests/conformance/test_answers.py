@@ -6,9 +6,10 @@ import asyncio
 
 import pytest
 
-from harness.core.cluster import CLIENTS, LinkBehaviour, LinkCounts
+from harness.core.cluster import CLIENTS, LinkBehaviour
 from harness.core.units import MILLISECOND
 from tests.conformance.conftest import World, until
+from tests.conformance.counts import counts
 
 pytestmark = pytest.mark.kernel
 
@@ -16,10 +17,6 @@ pytestmark = pytest.mark.kernel
 async def hit(world: World, how: str, share: float = 1, node: str = "n1") -> None:
     behaviour = LinkBehaviour(answers=how, answer_share=share, late_ns=200 * MILLISECOND)
     await world.cluster.network.shape("a", {(CLIENTS, node): behaviour})
-
-
-async def counts(world: World, node: str = "n1") -> LinkCounts:
-    return (await world.cluster.network.shaped()).get((CLIENTS, node), LinkCounts())
 
 
 def test_a_reset_replaces_the_answer_to_a_request_that_took_effect(world: World) -> None:

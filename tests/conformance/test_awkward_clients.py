@@ -12,8 +12,8 @@ from harness.agent.network.tcp_proxy import Streams
 from harness.core.cluster import CLIENTS, LinkBehaviour
 from harness.core.units import SECOND
 from tests.conformance.conftest import WAIT_S, World
+from tests.conformance.counts import counts
 from tests.conformance.echo_server import PORT
-from tests.conformance.test_answers import counts
 
 pytestmark = pytest.mark.kernel
 

@@ -8,21 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
-from harness.core.run import RunRecord
-from harness.store.load import load_run
 from tests.cli.commands import RUNTIMES, harness, need
-from tests.killing import Run, left_after_sweeps
+from tests.killing import RAISES, Run, left_after_sweeps, recorded
 
 KILL, INT, TERM = signal.SIGKILL, signal.SIGINT, signal.SIGTERM
-RAISES = """
-from harness.workloads.register import Register
-def next_call(self, thread, given=Register.next):
-    self.calls = getattr(self, "calls", 0) + 1
-    if self.calls > 200:
-        raise ZeroDivisionError("on purpose")
-    return given(self, thread)
-Register.next = next_call
-"""
 
 IMPATIENT = """
 import os
@@ -54,14 +43,6 @@ Injector._prove = prove
 """The first fault and the load last until a file exists, and until the run is conclusive."""
 
 pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
-
-
-def recorded(run: Run) -> RunRecord:
-    """Returns the record that the run has stored, which must contain operations."""
-    assert run.folder is not None
-    record = load_run(run.folder)
-    assert len(record.history) > 5
-    return record
 
 
 def test_killed_while_it_starts(runtime: str, tmp_path: Path) -> None:

@@ -15,8 +15,6 @@ import struct
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from urllib.request import urlopen
 
 import pytest
 
@@ -26,15 +24,10 @@ from harness.runtime import socket_redirect
 from tests import audit
 from tests.cli.commands import RUNTIMES, need
 from tests.conftest import unavailable
+from tests.custom.redirected_store import SCRIPT, Store, get
 
-SCRIPT = Path(__file__).with_name("redirecting_server.py")
 SERVER = f"python3 {SCRIPT} {{node}} {{nodes:{{node}}={{address}}}}"
 NODES = ["n1", "n2", "n3"]
-
-
-def get(where, path="name"):
-    with urlopen(f"http://{where}/{path}", timeout=20) as answer:
-        return json.load(answer)
 
 
 def connect_in_c(host, port):
@@ -49,22 +42,6 @@ def connect_in_c(host, port):
     number = ctypes.get_errno()
     os.close(made)
     return number if failed else 0
-
-
-class Store:
-    """Follows redirects, as urllib does."""
-
-    def __init__(self, node):
-        self.node = node
-
-    def read(self, key):
-        return get(self.node.address(8000), key)
-
-    def write(self, key, value):
-        get(self.node.address(8000), f"{key}/{value}")
-
-    def call(self, function):
-        return function(self.node)
 
 
 class AsyncStore:

@@ -20,7 +20,7 @@ from harness.store import load_run
 from harness.store.load import load_meta
 from tests.cli.commands import need
 from tests.custom import witness_client
-from tests.custom.test_netns_store import SERVER, STORE
+from tests.custom.example_store import SERVER, STORE
 from tests.load import load_until
 
 URL = "postgresql://127.0.0.1/shop"

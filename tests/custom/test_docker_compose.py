@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import json
 import os
-import shutil
 import socket
-import stat
 import subprocess
 import time
 from contextlib import contextmanager
@@ -27,9 +24,9 @@ from harness.core.operations import Call
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
 from harness.runtime.docker import compose
-from tests import audit
 from tests.cli.commands import harness as run_command
-from tests.custom.test_client_network import SCRIPT, Store, get
+from tests.custom.compose_files import docker, inside, left_over, node, state_of, write
+from tests.custom.redirected_store import Store, get
 from tests.load import load_until_written
 from tests.long_lease import lengthen
 
@@ -43,34 +40,6 @@ def long_lease(monkeypatch):
     lengthen(monkeypatch)
 
 
-def docker(*words):
-    return subprocess.run(["docker", *words], check=True, capture_output=True, text=True).stdout
-
-
-def inside(container, program):
-    return docker("exec", container, "python3", "-c", program).strip()
-
-
-def left_over():
-    """The containers, networks and volumes of the runs of this process."""
-    volumes = docker("volume", "ls", "--format", "{{.Labels}}").splitlines()
-    return [*audit.on_engine(os.getpid()), *(it for it in volumes if f'"pid":{os.getpid()},' in it)]
-
-
-def write(folder, services, **more):
-    """Writes a Compose file, and the server that its services mount."""
-    shutil.copy(SCRIPT, folder / "server.py")
-    path = folder / "docker-compose.yml"
-    path.write_text(json.dumps({"services": services, **more}))
-    return str(path)
-
-
-def node(image, name, leader="b=b", **more):
-    volumes = ["./server.py:/server.py:ro", *more.pop("volumes", ())]
-    command = ["python3", "/server.py", name, leader]
-    return {"image": image, "command": command, "volumes": volumes, **more}
-
-
 @contextmanager
 def own_stack(file):
     """Runs the file as the user's own project."""
@@ -80,19 +49,6 @@ def own_stack(file):
         yield
     finally:
         subprocess.run([*command, "down", "-t", "0", "-v"], check=True, capture_output=True)
-
-
-def state_of(folder):
-    """Everything about a folder that a write would change.
-
-    Links are not followed, because /etc/mtab of an image leads to the mounts of this host.
-    """
-    state = {}
-    for path in (folder, *folder.rglob("*")):
-        status = path.lstat()
-        content = stat.S_ISREG(status.st_mode) and status.st_size < 9999 and path.read_bytes()
-        state[path] = content, status[:7], status.st_ctime_ns
-    return state
 
 
 def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
@@ -137,7 +93,7 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
         volumes={"named": {"driver_opts": options}},
     )
     (tmp_path / "client.py").write_text(
-        "from tests.custom.test_client_network import Store as Base\nclass Store(Base): ...\n"
+        "from tests.custom.redirected_store import Store as Base\nclass Store(Base): ...\n"
     )
     before = state_of(shop)
     with load_until_written(50):

@@ -18,13 +18,11 @@ from harness.core.protocols import Containers
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runtime.docker.runtime import DockerRuntime
-from tests.custom.test_client_network import Store
-from tests.custom.test_docker_compose import docker, inside, left_over, state_of, write
+from tests.custom.compose_files import FILL, docker, inside, left_over, state_of, write
+from tests.custom.redirected_store import Store
 
 pytestmark = pytest.mark.docker
 
-FILL = "import os; os.mkdir('/db', 0o700); open('/db/seed', 'w').write('image'); "
-FILL += "os.symlink('seed', '/db/link'); os.chown('/db', 70, 70)"
 READ = "print(*(open(it).read() for it in ('/db/link', '/db/wal/id', '/bound/old')))"
 WRITE = """
 import mmap, os

@@ -20,8 +20,7 @@ from harness.runtime.exported.project import Project
 from harness.runtime.exported.runtime import ExportedRuntime
 from harness.store import codec
 from tests.cli.commands import ROOT, harness_process, need
-from tests.custom.test_docker_compose import docker, left_over, state_of, write
-from tests.custom.test_docker_compose_disks import FILL
+from tests.custom.compose_files import FILL, docker, left_over, state_of, write
 
 pytestmark = pytest.mark.docker
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="exported images need root")

@@ -11,8 +11,8 @@ import pytest
 import harness
 from harness.runtime.docker import bind_mounts
 from harness.runtime.docker.images import CODE
-from tests.custom.test_client_network import Store
-from tests.custom.test_docker_compose import docker, left_over, node, write
+from tests.custom.compose_files import docker, left_over, node, write
+from tests.custom.redirected_store import Store
 
 pytestmark = pytest.mark.docker
 

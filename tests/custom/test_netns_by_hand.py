@@ -11,8 +11,7 @@ import pytest
 import harness
 from tests import services
 from tests.cli.commands import harness as command
-from tests.cli.commands import need
-from tests.cli.test_library import run_pytest
+from tests.cli.commands import need, run_pytest
 from tests.doc_pages import blocks
 
 pytestmark = pytest.mark.netns

@@ -24,7 +24,7 @@ from harness.runtime.unmanaged import Unmanaged
 from harness.store import load_run
 from harness.target.adapters.sql.target import SqlTarget
 from harness.target.adapters.systems.pysyncobj import PySyncObj
-from tests.custom.test_sql_client import Server, database
+from tests.custom.fake_database import Server, database
 
 ASKED = {"write concern": "w=1"}
 

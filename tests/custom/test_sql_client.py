@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import socket
 import sqlite3
 import sys
 import threading
-from contextlib import asynccontextmanager, closing
-from dataclasses import dataclass, field
-from pathlib import Path
+from contextlib import closing
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -23,95 +19,21 @@ from harness.core.protocols import TargetOptions
 from harness.runtime.unmanaged import Unmanaged
 from harness.target.adapters.sql.drivers import CONNECT
 from harness.target.adapters.sql.target import SqlTarget
+from tests.custom.fake_database import (
+    COCKROACHDB,
+    POSTGRESQL,
+    Connection,
+    Server,
+    database,
+    get_ready,
+    state,
+)
 
-POSTGRESQL, COCKROACHDB = "PostgreSQL 18.0", "CockroachDB CCL v25.2"
 YUGABYTEDB, MYSQL, MARIADB = "PostgreSQL 15.2-YB-2.25", "8.4.2", "10.11.14-MariaDB"
 TIDB = "8.0.11-TiDB-v8.5.0"
 
 APPEND = Call("txn", None, (("append", 3, 7), ("r", 3, None)))
 READ = Call("txn", None, (("r", 3, None),))
-
-
-def state(code, words="refused"):
-    """An error as psycopg raises it."""
-    error: Any = Exception(words)
-    error.sqlstate = code
-    return error
-
-
-@dataclass
-class Server:
-    """A server whose ``answers`` are rows, exceptions or functions, by the start of a statement."""
-
-    version: str = POSTGRESQL
-    read_only: bool = False
-    answers: dict[str, Any] = field(default_factory=dict)
-    tables: dict[str, Any] = field(default_factory=dict)
-    got: list[tuple[str, Any]] = field(default_factory=list)
-    level: str = ""
-
-    def answer(self, statement, parameters):
-        self.got.append((statement, parameters))
-        for start, answer in self.answers.items():
-            if statement.startswith(start):
-                if isinstance(answer, Exception):
-                    raise answer
-                return answer() if callable(answer) else answer
-        if "ISOLATION LEVEL" in statement:
-            self.level = statement.partition("LEVEL ")[2].partition(";")[0]
-        if statement.startswith("SELECT 1 FROM"):
-            raise state("42P01")
-        if found := re.fullmatch(r"INSERT .*_owner.* (\d+)\)", statement):
-            self.tables["mark"] = [[found[1]]]
-        known = {
-            "SELECT version": [[self.version]],
-            "read_only": [[int(self.read_only)]],
-            "SHOW": [[self.level]],
-            "SELECT * FROM": self.tables.get("mark", []),
-            "SELECT v": [["1,7"]],
-        }
-        return next((rows for words, rows in known.items() if words in statement), None)
-
-    def count(self, start):
-        return sum(statement.startswith(start) for statement, _ in self.got)
-
-
-class Connection:
-    def __init__(self, server):
-        self.server, self.description = server, None
-
-    def cursor(self):
-        return self
-
-    def execute(self, statement, parameters=None):
-        self.description = self.rows = self.server.answer(statement, parameters)
-
-    def fetchall(self):
-        return self.rows
-
-    def commit(self):
-        pass
-
-    def close(self):
-        pass
-
-
-@asynccontextmanager
-async def database(*servers, connection=Connection, **options):
-    """A target with one node for each server, and its cluster."""
-    by_name = {f"n{number}": it for number, it in enumerate(servers, start=1)}
-
-    class Shop:
-        def __init__(self, node):
-            self.name = node.name
-
-        def connect(self):
-            return connection(by_name[self.name])
-
-    defaults = {"workload": "list-append", "model": "list-append", "promise": "serializable"}
-    target = SqlTarget(TargetOptions(client=Shop, **{**defaults, **options}))
-    async with Unmanaged().provision(Provision("test", tuple(by_name), Path())) as cluster:
-        yield target, cluster
 
 
 def invoke(call, *servers, node="n1", process=0, timeout_s=60.0, **options):
@@ -122,16 +44,6 @@ def invoke(call, *servers, node="n1", process=0, timeout_s=60.0, **options):
                 return await client.invoke(call, timeout_s)
             finally:
                 await client.close()
-
-    return asyncio.run(run())
-
-
-def get_ready(*servers, timeout_s=60.0, **options):
-    async def run():
-        async with database(*servers, **options) as (target, cluster):
-            await target.await_ready(cluster, timeout_s)
-            statuses = await target.statuses(cluster, 60) if hasattr(target, "statuses") else {}
-            return {node: it.role for node, it in statuses.items()}
 
     return asyncio.run(run())
 

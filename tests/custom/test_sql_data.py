@@ -22,7 +22,7 @@ from harness.sql.variety import Variety
 from harness.target.adapters.sql.session import Session
 from harness.workloads.predicates import ClosedPredicate
 from harness.workloads.transactions import ListAppend, RwRegister
-from tests.custom.test_sql_tables import running
+from tests.custom.sql_runs import running
 
 IN_SQLITE = [name for name in GUARDS if name != GUARDED_MERGE]
 

@@ -11,10 +11,10 @@ import pytest
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runs.plan.config import combinations, with_file
-from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.target.adapters.sql.drivers import CONNECT
 from harness.target.adapters.sql.url import PASSWORD, Host, Url, without_password
+from tests.custom.sql_runs import plan_of
 
 POSTGRESQL, SQLITE = "postgresql://app@db.invalid/shop", "sqlite:///test.db"
 
@@ -25,10 +25,6 @@ def own_environment():
         for name in [it for it in os.environ if it.startswith(PASSWORD)]:
             del os.environ[name]
         yield
-
-
-def plan_of(**options):
-    return prepare(spec_from(options)).plan
 
 
 @pytest.mark.parametrize(

@@ -6,42 +6,13 @@ import asyncio
 import fcntl
 import os
 import sqlite3
-from contextlib import asynccontextmanager, closing
-from typing import Any
+from contextlib import closing
 from unittest.mock import patch
 
 import pytest
 
-from harness.core.cluster import Provision
-from harness.core.operations import Call
-from harness.core.protocols import TargetOptions
-from harness.runtime.unmanaged import Unmanaged
 from harness.target.adapters.sql.target import SqlTarget
-
-
-@asynccontextmanager
-async def running(url, folder, *, locks=False, **more):
-    """The target of a run that is ready for its load, and its cluster."""
-    options: dict[str, Any] = {
-        "workload": "list-append",
-        "model": "list-append",
-        "operation_timeout_s": 60,
-    }
-    target = SqlTarget(TargetOptions(sql=url, **options | more))
-    request = Provision("test", ("n1",), folder, target=target if locks else None)
-    async with Unmanaged().provision(request) as cluster:
-        await target.await_ready(cluster, 120)
-        yield target, cluster
-        await target.release_resources(cluster)
-
-
-async def append(run, element):
-    """Appends to a list, and returns the list."""
-    target, cluster = run
-    async with target.client(cluster, "n1", 0) as client:
-        done = await client.invoke(Call("txn", None, (("append", 1, element), ("r", 1, None))), 60)
-    assert done.value, done.error
-    return done.value[1][2]
+from tests.custom.sql_runs import append, running
 
 
 @pytest.mark.parametrize(

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import sqlite3
 from contextlib import closing
 from dataclasses import replace
 from random import Random
-from typing import Any
 
 import pytest
 from hypothesis import given, seed, settings
@@ -29,48 +27,9 @@ from harness.store.transcripts import STATEMENTS, load_transcripts, transcript_l
 from harness.target.adapters.sql.session import SqlError
 from harness.workloads.transactions import MOST_WRITES, ListAppend, RwRegister
 from tests.cli.commands import harness
-from tests.custom.test_sql_client import Server, get_ready
-from tests.custom.test_sql_options import plan_of
-from tests.custom.test_sql_tables import running
+from tests.custom.fake_database import Server, get_ready
+from tests.custom.sql_runs import agrees_with_a_dict, plan_of
 from tests.unit.reports import transactions as made
-
-
-def random_transactions(model):
-    """Steps with the answers that a dict gives."""
-    rng, rows = Random(1), dict[int, Any]()
-    for number in range(1, 61):
-        steps: list[Any] = []
-        for value in range(10 * number, 10 * number + 6):
-            key = 50 * (number // 3) + rng.randrange(3)
-            if rng.random() < 0.5:
-                is_list = model == "list-append"
-                rows[key] = (*rows.get(key, ()), value) if is_list else value
-                steps.append(("append" if is_list else "w", key, value))
-            elif model == "closed-predicate" and key in rows and rng.random() < 0.5:
-                steps.append(("rp", ("=", rows[key]), ((key, rows[key]),)))
-            else:
-                steps.append(("r", key, rows.get(key)))
-        yield tuple(steps)
-
-
-def agrees_with_a_dict(url, folder, model, **options):
-    """Runs transactions one after the other. Returns all their statements."""
-
-    async def main():
-        more = {"workload": model, "model": model, "sql_variety": ("all",), **options}
-        sent: list[str] = []
-        async with (
-            running(url, folder, **more) as (target, cluster),
-            target.client(cluster, "n1", 0) as client,
-        ):
-            for steps in random_transactions(model):
-                asked = tuple((f, key, None if f[0] == "r" else it) for f, key, it in steps)
-                done = await client.invoke(Call("txn", None, asked), 60)
-                assert done.value == steps, done.error
-                sent += (it for step in done.transcript.steps for it in step.statements)
-        return "\n".join(sent)
-
-    return asyncio.run(main())
 
 
 @pytest.mark.parametrize("model", ["list-append", "rw-register", "closed-predicate"])

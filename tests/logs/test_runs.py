@@ -9,7 +9,7 @@ import pytest
 from harness.store import load_evidence
 from tests.cli.commands import conclusive, harness, harness_process, last_json, need
 from tests.packages import need_file
-from tests.systems.test_examples import run
+from tests.systems.examples import run
 
 BROKER = Path(__file__).with_name("broker.py")
 CLASS, PROGRAM = f"{BROKER}:Client", f"python3 {BROKER} call {{address:8000}}"

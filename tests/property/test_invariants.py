@@ -25,7 +25,7 @@ from harness.target.raft.ready import Save
 from harness.target.storage import Storage
 from harness.target.trace import Trace
 from tests.datadriven.chaos import DECISIONS, Chaos, drawn
-from tests.datadriven.test_transcripts import SCRIPTS, rewritten
+from tests.datadriven.transcripts import SCRIPTS, rewritten
 from tests.property.recording import Recording
 
 pytestmark = pytest.mark.slow

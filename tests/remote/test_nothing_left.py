@@ -13,8 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.test_nothing_left import RAISES, recorded
-from tests.killing import Run
+from tests.killing import RAISES, Run, recorded
 from tests.remote.conftest import Lab
 
 pytestmark = pytest.mark.remote

@@ -5,51 +5,24 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import Iterator
 from itertools import permutations
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from harness.core.cluster import Limit, LinkBehaviour, Provision
+from harness.core.cluster import Limit, LinkBehaviour
 from harness.core.errors import EnvironmentFailure
-from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
-from harness.runtime.kubernetes import KubernetesRuntime
 from tests.remote.conftest import Lab
+from tests.remote.pods import IDLE, provided
 from tests.remote.statefulsets import AGENT, PODS, Namespace, etcd, namespace, until
 
 pytestmark = [pytest.mark.remote, pytest.mark.soak]
 
 BACKS_OFF = os.environ.get("QUORUM_LAB_BACKOFF") == "300s"
-IDLE = "mkfifo /data/never; printf etcd >/proc/self/comm; read -r line </data/never"
 ISOLATED = {"store-0": frozenset(PODS), **dict.fromkeys(PODS[1:], frozenset({"store-0"}))}
-
-
-@pytest.fixture
-def store(kubernetes_lab: Lab) -> Iterator[Namespace]:
-    """Servers that are only called etcd, because a real member cannot return without its data."""
-    server = {"command": ["sh", "-c", IDLE]}
-    with namespace(kubernetes_lab, *etcd(server=server)) as made:
-        made.await_ready()
-        yield made
-
-
-def runtime_of(store: Namespace) -> KubernetesRuntime:
-    runtime = KubernetesRuntime()
-    runtime.use(RunSpec(kubernetes="sts/store", namespace=store.name, agent_image=AGENT[1]))
-    return runtime
-
-
-@asynccontextmanager
-async def provided(store: Namespace, folder: Path) -> AsyncIterator[tuple[Any, list[str]]]:
-    """The cluster, and the list of its messages."""
-    runtime, said = runtime_of(store), list[str]()
-    request = Provision("test", runtime.node_names(), folder, say=said.append)
-    async with runtime.provision(request) as cluster:
-        yield cluster, said
 
 
 async def reached(condition: Any) -> Any:
@@ -59,6 +32,15 @@ async def reached(condition: Any) -> Any:
 async def replace_pod(store: Namespace, said: list[str]) -> None:
     await asyncio.to_thread(store.kubectl, "delete", "pod", "store-0")
     await reached(lambda: any(it.startswith("store-0 is a new Pod") for it in said))
+
+
+@pytest.fixture
+def store(kubernetes_lab: Lab) -> Iterator[Namespace]:
+    """Servers that are only called etcd, because a real member cannot return without its data."""
+    server = {"command": ["sh", "-c", IDLE]}
+    with namespace(kubernetes_lab, *etcd(server=server)) as made:
+        made.await_ready()
+        yield made
 
 
 def test_a_restarted_container_is_held_until_the_start(store: Namespace, tmp_path: Path) -> None:
@@ -210,7 +192,8 @@ def test_clean_undoes_a_lost_run_and_spares_an_active_one(store: Namespace, tmp_
     # This process ends without deleting its agents' Pods.
     lose = f"""
 import asyncio, os, pathlib
-from tests.remote.test_statefulset_pods import *
+from tests.remote.pods import provided
+from tests.remote.statefulsets import Namespace
 async def lose():
     async with provided(Namespace(None, {store.name!r}), pathlib.Path({str(tmp_path)!r})):
         os._exit(0)

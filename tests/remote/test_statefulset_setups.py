@@ -11,8 +11,8 @@ import pytest
 
 from harness.core.verdict import ExitCode
 from tests.remote.conftest import Lab
+from tests.remote.pods import IDLE, provided
 from tests.remote.statefulsets import AGENT, etcd, namespace, until
-from tests.remote.test_statefulset_pods import IDLE, provided
 
 pytestmark = [pytest.mark.remote, pytest.mark.soak]
 

@@ -31,7 +31,7 @@ from harness.runs.judge.run_checks import Choices
 from harness.runs.plan.prepare import prepare
 from harness.runtime.sim.host import SimHost
 from harness.target.adapters.raft import RaftTarget
-from tests.sim.test_overtime import step
+from tests.sim.steps import step
 
 DEATH_S = 1.6
 RESTART = step("B1", DEATH_S + 0.05, 0.3, "restart", how="rolling-kill", who="all")

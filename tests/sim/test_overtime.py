@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.errors import NodeFailure
-from harness.core.faults import FaultSpec, FaultStep
+from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -17,13 +17,7 @@ from harness.core.verdict import ExitCode, Verdict
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.target.adapters.raft import RaftTarget
-
-NODES = ("n1", "n2", "n3")
-
-
-def step(name: str, at_s: float, lasts_s: float, kind: str, **params: Value) -> FaultStep:
-    spec = FaultSpec(kind, {"order": NODES, **params})
-    return FaultStep(name, round(at_s * SECOND), round(lasts_s * SECOND), spec)
+from tests.sim.steps import step
 
 
 def run(out: Path, *steps: FaultStep, time_limit_s: float = 4, nodes: int = 3) -> RunRecord:

@@ -6,6 +6,10 @@ from typing import Any
 
 import pytest
 
+from harness.target.adapters.systems.etcd import EtcdTarget
+from tests.cli.commands import need
+from tests.packages import need_file
+
 
 def mainly(runtime: str | None, *values: str) -> list[Any]:
     """Parameters for both runtimes, each after ``values``. All but ``runtime`` are for ``soak``."""
@@ -15,3 +19,12 @@ def mainly(runtime: str | None, *values: str) -> list[Any]:
         )
         for it in ("docker", "netns")
     ]
+
+
+ETCD = EtcdTarget.programs[0]
+
+
+def need_etcd(runtime: str) -> None:
+    """Skips the test if the runtime or etcd is missing. Under CI, the test fails."""
+    need(runtime)
+    need_file(ETCD.name, ETCD.package)

@@ -18,22 +18,14 @@ from harness.store.load import load_run
 from harness.target.adapters.systems.etcd import EtcdTarget
 from tests.cli.commands import attempts, conclusive, harness, last_json, need
 from tests.conformance.conftest import until
-from tests.packages import need_file
-from tests.systems.runtimes import mainly
+from tests.systems.runtimes import mainly, need_etcd
 
 pytestmark = pytest.mark.systems
 
 NODES = ("n1", "n2", "n3")
-ETCD = EtcdTarget.programs[0]
 TARGET = EtcdTarget(TargetOptions())
 
 CHECKS = {"linearizable", "answered-alone", "order-hints", "liveness", "outages"}
-
-
-def need_etcd(runtime: str) -> None:
-    """Skips the test if the runtime or etcd is missing. Under CI, the test fails."""
-    need(runtime)
-    need_file(ETCD.name, ETCD.package)
 
 
 @pytest.mark.parametrize("runtime", mainly("netns"))

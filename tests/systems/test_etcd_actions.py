@@ -7,7 +7,7 @@ import pytest
 from harness.core.faults import Effect
 from harness.store.load import load_run
 from tests.cli.commands import conclusive, harness
-from tests.systems.test_etcd import need_etcd
+from tests.systems.runtimes import need_etcd
 
 pytestmark = [pytest.mark.systems, pytest.mark.netns]
 

@@ -22,7 +22,7 @@ from tests.cli.commands import (
     first_loss,
     need,
 )
-from tests.custom.test_docker_compose import state_of
+from tests.custom.compose_files import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
 from tests.systems.runtimes import mainly

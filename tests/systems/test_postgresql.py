@@ -22,8 +22,7 @@ from harness.reports.script import playable
 from harness.sql.forms import GUARDS
 from harness.store import load_run
 from tests.cli.commands import conclusive, harness, until
-from tests.custom.test_sql_tables import append, running
-from tests.custom.test_sql_variety import agrees_with_a_dict
+from tests.custom.sql_runs import agrees_with_a_dict, append, running
 from tests.ordinary_user import NOBODY
 from tests.packages import need_file
 from tests.unit.reports import transactions as made

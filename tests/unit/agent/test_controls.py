@@ -24,7 +24,7 @@ from harness.runtime.controls import (
     union_of_cuts,
     why_unavailable,
 )
-from tests.unit.agent.test_transport import FakeTransport, speaking
+from tests.unit.agent.fake_transport import FakeTransport, speaking
 
 NODES = ("n1", "n2", "n3")
 nodes = st.sampled_from(NODES)

@@ -17,7 +17,7 @@ from harness.agent.servers import processes
 from harness.agent.threads.programs import Program
 from harness.agent.tools import ToolFailed
 from tests.conftest import unavailable
-from tests.unit.agent.test_clock_skew import HOUR, Server, eventually
+from tests.unit.agent.traced_server import HOUR, Server, eventually
 
 SHARE = 0.8
 ORDER = {"seed": 1, "share": SHARE, "gap_ns": 2_000_000, "visits": {}, "only": []}

@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from threading import Event
 
 import pytest
 
 from harness.core import extras
 from harness.core.extras import STRICT, Extras
 from harness.core.protocols import Limits
-
-
-def for_ever() -> str:
-    while True:
-        with suppress(Exception):
-            Event().wait(0.001)
+from tests.unit.core.endless import for_ever
 
 
 @pytest.fixture

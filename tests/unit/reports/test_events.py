@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from functools import partial
-from itertools import accumulate
-from pathlib import Path
 
 import pytest
 
-from harness.core.node_logs import LOG_TIMES, save_times
+from harness.core.node_logs import LOG_TIMES
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
@@ -20,19 +17,8 @@ from harness.reports import build, events, html, issue
 from harness.reports.clues import clues
 from harness.store import node_logs
 from tests.unit.reports import records
-from tests.unit.reports.test_html import page, unpacked
-
-
-def with_logs(folder: Path, **logs: dict[float, str]) -> RunRecord:
-    """A stale read at 23.345 s. Each log maps the second of arrival to the text."""
-    for node, lines in logs.items():
-        home, raw = folder / "nodes" / node, [f"{line}\n".encode() for line in lines.values()]
-        home.mkdir(parents=True)
-        (home / "log.txt").write_bytes(b"".join(raw))
-        sizes = zip(accumulate(map(len, raw)), lines, strict=True)
-        save_times(home, {size: round(second * SECOND) for size, second in sizes})
-    read, tails = partial(node_logs.read_logs, folder, 0), node_logs.read_tails(folder)
-    return replace(records.stale_read(), logs=tails, read_logs=read, wall_ns=0)
+from tests.unit.reports.logs import with_logs
+from tests.unit.reports.pages import page, unpacked
 
 
 def lines_of(run: RunRecord) -> list[tuple[float | None, str]]:

@@ -21,7 +21,7 @@ from harness.reports.probability import MOST_LABELS, Curve, percent
 from harness.runs.judge.cause import with_cause
 from harness.runs.judge.verdict import with_doubt
 from tests.unit.reports import explanations, records
-from tests.unit.reports.test_isolation import SKEW
+from tests.unit.reports.transactions import SKEW
 
 
 def first_screen(record: RunRecord) -> str:

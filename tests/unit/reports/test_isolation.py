@@ -26,13 +26,13 @@ from harness.result import result_of
 from harness.store import load_run
 from tests.unit.reports import golden, records
 from tests.unit.reports import transactions as made
+from tests.unit.reports.transactions import SKEW
 
 LINE = (
     "The clients asked for serializable. The database kept snapshot isolation. "
     "The check found 3 write skews."
 )
 REASON = "T2 comes before T1, because T2 read key 4 and missed T1's write."
-SKEW = made.run(made.WRITE_SKEW, made.READ_SKEW, isolation="serializable")
 
 
 def passed() -> RunRecord:

@@ -189,3 +189,6 @@ def statements(script: str) -> Iterator[Line]:
 def answer_of(rows: Sequence[Sequence[object]]) -> str:
     """The rows of a database as the comment of a script has them."""
     return " ".join(str(row[0] if len(row) == 1 else tuple(row)) for row in rows) or "no row"
+
+
+SKEW = run(WRITE_SKEW, READ_SKEW, isolation="serializable")

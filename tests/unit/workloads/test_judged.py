@@ -36,7 +36,7 @@ from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
 from tests.pairing import pair
-from tests.property.test_workloads import Store
+from tests.property.store import Store
 
 NODES = ("n1", "n2", "n3")
 WORKLOADS = (Register, GrowSet, Counter, Append, CasRegister, Queue, Lock, Bank, UniqueIds)

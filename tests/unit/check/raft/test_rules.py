@@ -17,11 +17,11 @@ from harness.core.units import SECOND
 from harness.core.values import Value
 from harness.core.verdict import Anomaly
 from tests.unit.check.raft.diagnoses import LOSS, assert_breach, label, run_of
+from tests.unit.check.raft.file_mistakes import STARTS
 from tests.unit.check.raft.forked import FIFTH, FORKED, append, confirm, message
 from tests.unit.check.raft.lines import Line, boot, commit, sums
-from tests.unit.check.raft.test_diagnosis import CONFIGS, OLD_READS, STEPS
-from tests.unit.check.raft.test_file_mistakes import STARTS
-from tests.unit.check.raft.test_stalls import LOST_MESSAGES, STALLS
+from tests.unit.check.raft.mistakes import CONFIGS, OLD_READS, STEPS
+from tests.unit.check.raft.stalls import LOST_MESSAGES, STALLS
 from tests.unit.reports.records import fault
 
 FOURTH = sums([[4, 4, 2]])
