@@ -21,12 +21,13 @@ class Program:
         origin: where to get the program if it is not from Debian, such as
             ``conda:mongodb@8.0.23``, ``crate:rnacos@0.8.8`` or ``pypi:pysyncobj@0.3.17``. Then it
             is installed in the harness's cache, and ``name`` is its path there.
-        version: the arguments with which the program prints its version on the first line.
+        version: the arguments with which the program prints its version on the first line. With
+            None, its version is unknown.
     """
 
     name: str
     package: str = ""
-    version: tuple[str, ...] = ("--version",)
+    version: tuple[str, ...] | None = ("--version",)
     origin: str = ""
 
     @property

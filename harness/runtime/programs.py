@@ -24,6 +24,7 @@ def run(
     timeout_s: float | None = None,
     env: Mapping[str, str] | None = None,
     pass_fds: Sequence[int] = (),
+    cwd: str | None = None,
 ) -> subprocess.CompletedProcess[str]:
     """Runs a command and returns its output. If it cannot be started, or takes too long, its status
     is 1 and its standard error says why."""
@@ -37,6 +38,7 @@ def run(
             timeout=timeout_s,
             env=env,
             pass_fds=pass_fds,
+            cwd=cwd,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return subprocess.CompletedProcess(argv, 1, "", str(error))
@@ -66,14 +68,16 @@ def version(program: Program) -> str | None:
     (``zookeeper-3.8.0.jar`` beside ``zookeeper.jar``).
     """
     path = find(program)
-    if path is None:
+    if path is None or program.version is None:
         return None
     if program.origin:
         return program.origin.partition("@")[2]
     if not program.version:
         text = " ".join(it.name for it in path.parent.glob(f"{path.stem}-[0-9]*"))
     else:
-        text = run([str(path), *program.version], _VERSION_S).stdout
+        # A server that ignores these arguments must not create its files in the user's folder.
+        with TemporaryDirectory(prefix="harness-", ignore_cleanup_errors=True) as folder:
+            text = run([str(path.absolute()), *program.version], _VERSION_S, cwd=folder).stdout
     number = re.search(r"\d+(\.\d+)+[\w+-]*", text)
     return number[0] if number else None
 

@@ -43,7 +43,8 @@ void *serve(void *connection) {
 }
 int main(int count, char **words) {
     int listener = socket(AF_INET, SOCK_STREAM, 0), yes = 1;
-    chdir(words[1]), races = count > 2;
+    if (chdir(words[1])) return 1;
+    races = count > 2;
     file = open("counters", O_RDWR | O_CREAT | O_SYNC, 0600), fsync(open(".", O_RDONLY));
     struct sockaddr_in address = {AF_INET, htons(7000)};
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);

@@ -63,10 +63,10 @@ def needs_of(command: str) -> tuple[tuple[Program, ...], tuple[str, ...]]:
     words = words_of(command)
     files = (Path(it) for it in words if Path(it).is_absolute())
     commands = service_commands(command).values() or [command]
-    programs = tuple(
-        Program(name, "") for name in dict.fromkeys(words_of(one)[0] for one in commands)
-    )
-    return programs, tuple({str(it.parent) for it in files if it.is_file()})
+    names = dict.fromkeys(words_of(one)[0] for one in commands)
+    # A script or a build of the user may ignore ``--version``, and would then serve on this host.
+    programs = [Program(name, version=None) if "/" in name else Program(name) for name in names]
+    return tuple(programs), tuple({str(it.parent) for it in files if it.is_file()})
 
 
 def can_find_peers(command: str) -> bool:

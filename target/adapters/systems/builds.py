@@ -18,7 +18,7 @@ def installed_or(other: Program, versions: str) -> Program:
     installed = Program(other.name.rpartition("/")[2])
     with suppress(OSError, subprocess.SubprocessError):
         printed = subprocess.check_output(
-            [installed.name, *installed.version], stderr=subprocess.DEVNULL, timeout=10
+            [installed.name, "--version"], stderr=subprocess.DEVNULL, timeout=10
         )
         if re.match(rf"\D*({versions})\b", printed.decode(errors="replace")):
             return installed

@@ -17,6 +17,7 @@ import pytest
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.programs import Program
 from harness.runtime import programs
+from harness.target.adapters.custom.command_line import needs_of
 
 MADE = Program("bin/tool", origin="crate:tool@1.2.3")
 CARGO = """#!/bin/sh
@@ -158,3 +159,16 @@ def test_two_callers_at_once_install_once(conda: Path, monkeypatch: pytest.Monke
         first, second = pool.map(programs.get, [PACKAGE.origin] * 2)
     assert first == second
     assert len(conda.with_suffix(".calls").read_text().splitlines()) == 1
+
+
+@pytest.mark.parametrize(("name", "version"), [("shop", "2.5"), ("./shop", None)])
+def test_only_an_installed_server_is_asked_for_its_version(tmp_path, monkeypatch, name, version):
+    """This server ignores its arguments, and creates a file wherever it is started."""
+    (tmp_path / "shop").write_text(f"#!/bin/sh\n: >data; : >{tmp_path}/started; echo shop 2.5\n")
+    (tmp_path / "shop").chmod(0o755)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    (program,), _ = needs_of(f"{name} {{data}}")
+    assert programs.version(program) == version
+    assert (tmp_path / "started").exists() == bool(version)
+    assert not (tmp_path / "data").exists()
