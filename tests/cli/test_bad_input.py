@@ -9,9 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.gc_control import gc_disabled
 from tests.cli.commands import harness
-from tests.unit.docker.parts import collect_sdk_garbage
 
 WRONG = [
     (["run", "--nemesis", "earthquake"], "unknown nemesis 'earthquake'"),
@@ -91,10 +89,7 @@ def test_a_missing_container_engine_is_an_environment_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
-    # Otherwise the collector may run before its warnings are suppressed.
-    with gc_disabled():
-        done = harness("run", "--runtime", "docker", cwd=tmp_path)
-        collect_sdk_garbage()
+    done = harness("run", "--runtime", "docker", cwd=tmp_path)
     assert done.returncode == 5
     assert "docker" in done.stderr.lower() and "--runtime netns" in done.stderr
     assert len(done.stderr.strip().splitlines()) <= 2

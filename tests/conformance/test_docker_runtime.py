@@ -34,7 +34,6 @@ from harness.runtime.docker.owner import RUN
 from harness.runtime.docker.provisioner import provisioned
 from harness.target.adapters.custom.target import CustomTarget
 from tests.conftest import unavailable
-from tests.unit.docker.parts import collect_sdk_garbage
 
 pytestmark = pytest.mark.docker
 
@@ -325,7 +324,6 @@ def relay(engine: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")
     yield relay
     relay.cut()
-    collect_sdk_garbage()
 
 
 def test_an_engine_that_dies(engine: Engine, run_id: str, tmp_path: Path, relay: Relay) -> None:

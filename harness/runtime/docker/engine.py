@@ -11,6 +11,7 @@ import json
 import os
 import socket
 import time
+import traceback
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -158,6 +159,7 @@ class Engine:
         try:
             return cls(docker.from_env(timeout=timeout_s, max_pool_size=32))
         except (docker.errors.DockerException, OSError) as error:
+            _close_unconnected(error)
             raise EngineFailure(_no_engine(error)) from None
 
     def close(self) -> None:
@@ -671,7 +673,23 @@ def _errors_named(action: str) -> Iterator[None]:
         kind = NotFound if error.status_code == 404 else EngineFailure
         raise kind(f"{action}: {reason}", error.status_code or 0) from None
     except (DockerException, requests.RequestException, OSError) as error:
+        _close_unconnected(error)
         raise EngineFailure(f"{action}: the engine does not answer ({_cause(error)})") from None
+
+
+def _close_unconnected(error: BaseException | None) -> None:
+    """Closes the socket that the SDK leaves open if it cannot connect.
+
+    The garbage collector would warn of it at any later time, and so fail some test of the user.
+    Only the traceback still refers to this socket.
+    """
+    while error is not None:
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            if frame.f_globals.get("__name__") == "docker.transport.unixconn":
+                for value in frame.f_locals.values():
+                    if isinstance(value, socket.socket):
+                        value.close()
+        error = error.__context__
 
 
 def _error_in(event: Mapping[str, Any]) -> str:

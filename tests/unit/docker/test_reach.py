@@ -5,26 +5,23 @@ from __future__ import annotations
 import gc
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from harness.runtime.docker import DockerRuntime
 from harness.runtime.docker.cluster import bridge_name, node_user
-from tests.unit.docker.parts import collect_sdk_garbage
 
 
 @pytest.fixture
-def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
+def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none.sock")
-    # Otherwise the collector may run before its warnings are suppressed.
-    gc.disable()
-    try:
-        yield
-        collect_sdk_garbage()
-    finally:
-        gc.enable()
+
+
+def test_a_failed_connection_leaves_no_open_socket(no_engine: None, recwarn) -> None:
+    assert DockerRuntime().missing()
+    gc.collect()
+    assert [str(warning.message) for warning in recwarn] == []
 
 
 def test_no_engine_answers(no_engine: None) -> None:
