@@ -31,7 +31,9 @@ ADDS = (operation("add", 5, 0, 10), operation("add", 2, 20, 30))
         ((7, 25, 28), set()),
         ((6, 40, 50), {"lost addition"}),
         ((8, 40, 50), {"surplus"}),
-        ((7, 12, 18), {"surplus"}),
+        ((7, 12, 19), {"surplus"}),
+        ((7, 12, 20), set()),  # Calls that touch are concurrent.
+        ((5, 30, 35), set()),
         ((None, 40, 50), {"lost addition"}),
         (("7", 40, 50), {"not a number"}),
     ],

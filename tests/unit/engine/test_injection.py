@@ -100,6 +100,24 @@ def test_a_cancellation_undoes_the_fault_first() -> None:
     assert record.took_effect.words == "the run ended before the effect was checked"
 
 
+def test_a_cancellation_does_not_interrupt_the_undoing() -> None:
+    class Cancelled(ScriptedFault):
+        async def end(self, context: FaultContext) -> Proof:
+            injecting.cancel()
+            for _ in range(5):  # The cancellation passes through several tasks.
+                await asyncio.sleep(0)
+            return await super().end(context)
+
+    fault = Cancelled([])
+    target = as_target(ScriptedTarget(lambda call: None))
+    injector = Injector(NO_CLUSTER, target, as_nemeses(fault), journal(Recorder()))
+    with asyncio.Runner() as runner, pytest.raises(asyncio.CancelledError):
+        injecting = runner.get_loop().create_task(injector.run((step(),)))
+        runner.get_loop().run_until_complete(injecting)
+    assert fault.log == ["begin", "prove", "end"]
+    assert injector.records["S1"].undone
+
+
 def test_faults_of_one_nemesis_do_not_overlap() -> None:
     fault = ScriptedFault([])
     target = as_target(ScriptedTarget(lambda call: None))
