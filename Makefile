@@ -6,15 +6,15 @@ PYTHON ?= $(shell /usr/bin/python3.11 -c 'import ensurepip, sys; print(sys.execu
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 ARGS   ?=
-PYTEST := $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 25
+PYTEST := $(BIN)/pytest --dist loadscope --no-loadscope-reorder --durations 10
 # Tests on real nodes often wait, so they get more processes than there are cores.
 WAITING   := $(PYTEST) --numprocesses 4
-COMPUTING := $(PYTEST) --numprocesses 3
+COMPUTING := $(PYTEST) --numprocesses 2
 
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-systems test-remote soak-remote museum isolation published clean soak native wheel repair docs
+.PHONY: run test lint tests test-slow test-newcomer test-remote soak-remote museum isolation published clean soak native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -22,22 +22,21 @@ run: $(VENV)/.installed
 # The linters use one process, so they run beside the tests.
 test: $(VENV)/.installed-dev
 	$(MAKE) --no-print-directory --jobs 2 lint tests
-	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-systems, test-remote, soak."
+	@echo "Not run: make test-slow (real nodes, a browser, many runs), test-remote, soak."
 	@$(if $(BUILDS_CORE),,echo "$(NO_CORE)")
 
-NODES := (docker or netns)
-LONG  := (slow or browser)
-OTHER := (soak or systems or remote)
+SLOW    := (docker or netns or systems or browser or slow)
+NIGHTLY := (soak or remote)
 tests: $(VENV)/.installed-dev
-	$(COMPUTING) -m 'not $(NODES) and not $(LONG) and not $(OTHER)' $(ARGS)
+	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' $(ARGS)
 
-# Tests on real nodes and in a browser, and those that make many runs or examples.
+# Tests on real nodes, with third-party servers and in a browser, and those that make many runs.
 test-slow: $(VENV)/.installed-dev
-	$(WAITING) -m '($(NODES) or $(LONG)) and not $(OTHER)' $(ARGS)
+	$(WAITING) -m '$(SLOW) and not $(NIGHTLY)' $(ARGS)
 
-# Tests with third-party servers and drivers on real nodes.
-test-systems: $(VENV)/.installed-dev
-	$(WAITING) -o testpaths=tests/systems -m 'systems and not soak' $(ARGS)
+# `make test` in a clone of the last commit, by a user without Docker, Rust or FUSE. Needs root.
+test-newcomer:
+	PYTHON=$(PYTHON) .ci/newcomer
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,
@@ -99,10 +98,11 @@ wheel: $(BIN)/pip
 	$(BIN)/python -m build --outdir dist .
 	$(BIN)/python -m build --outdir dist native
 
-# Tests with many examples, then the reference cluster with all faults on each runtime.
+# The long tests, those that depend on chance, and all properties with many new examples. Then the
+# reference cluster with all faults on each runtime, even if a test has failed.
 soak: $(VENV)/.installed-dev
-	HYPOTHESIS_PROFILE=soak $(PYTEST) --numprocesses 3 -m 'soak and not remote' --timeout 7200
-	$(BIN)/python benchmarks/soak.py $(ARGS)
+	HYPOTHESIS_PROFILE=soak $(WAITING) -m '(soak or hypothesis) and not remote' --timeout 7200; \
+	    status=$$?; $(BIN)/python benchmarks/soak.py $(ARGS) && exit $$status
 
 # Removes what runs left, the images of the nodes, and everything that was installed here.
 # Docker lists the newest image first, so each one goes before the image that it was built from.

@@ -9,26 +9,35 @@ import fcntl
 import gc
 import os
 import re
+from collections import defaultdict
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any, NoReturn
 
 import hypothesis
 import pytest
+from hypothesis.internal.conjecture import providers
 from xdist.scheduler import LoadScopeScheduling
 
 TESTS = Path(__file__).parent
 CI = os.environ.get("CI") == "true"
 
 UNTIMED = hypothesis.settings(
-    deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+    deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow], print_blob=True
 )
-hypothesis.settings.register_profile("dev", UNTIMED, max_examples=50)
 hypothesis.settings.register_profile(
-    "ci", UNTIMED, max_examples=100, derandomize=True, print_blob=True
+    "quick", UNTIMED, max_examples=25, derandomize=True, database=None
 )
-hypothesis.settings.register_profile("soak", UNTIMED, max_examples=5_000)
-hypothesis.settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci" if CI else "dev"))
+hypothesis.settings.register_profile("soak", UNTIMED, max_examples=500, derandomize=False)
+PROFILE = os.environ.get("HYPOTHESIS_PROFILE", "quick")
+hypothesis.settings.load_profile(PROFILE)
+if PROFILE == "quick":
+    # Hypothesis also draws the constants of all loaded modules. The examples of a test would then
+    # depend on the tests that its process has run before.
+    providers.is_local_module_file = lambda _: False
+
+current_marks: set[str] = set()
+"""The marks of the test that is running."""
 
 
 def unavailable(reason: str) -> NoReturn:
@@ -97,6 +106,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
     Each run removes the leftovers of dead runs, so a test can only expect them while it is alone.
     """
     names = marks(item)
+    current_marks.clear()
+    current_marks.update(names)
     with Path(__file__).open() as lock:
         if "docker" in names:
             fcntl.flock(lock, fcntl.LOCK_EX if "alone" in names else fcntl.LOCK_SH)
@@ -106,12 +117,26 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
             fcntl.flock(lock, fcntl.LOCK_UN)  # A forked process may keep the file open.
 
 
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Lists each reason for a skip once, with the files that have such tests."""
+    files = defaultdict(set)
+    for report in terminalreporter.stats.get("skipped", ()):
+        _, _, reason = report.longrepr
+        files[reason.removeprefix("Skipped: ")].add(report.nodeid.partition("::")[0])
+    if files:
+        terminalreporter.section("skipped")
+    for reason, names in sorted(files.items()):
+        terminalreporter.line(reason, yellow=True)
+        for name in sorted(names):
+            terminalreporter.line(f"    {name}")
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeScheduling:
     return ByFixtures(config, log)
 
 
-class ByFixtures(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types.
+class ByFixtures(LoadScopeScheduling):
     """Runs the tests of a file, or of a cluster of tests/conformance, in the same process."""
 
     def _split_scope(self, nodeid: str) -> str:

@@ -1,4 +1,7 @@
-"""Keeps short runs in this process independent of how busy the machine is."""
+"""Keeps runs in this process independent of luck, and of how busy the machine is.
+
+The load or a fault lasts until something has happened, instead of for a planned time.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,11 @@ from harness.core.units import SECOND
 from harness.engine.eventual_rules import EventualRules
 from harness.engine.injection import Injector
 from harness.engine.overload import Starvation
+from harness.runs.judge.adequacy import FEW_OK, MIN_WRITES
 
 LIMIT_NS = 120 * SECOND
 """Then the load ends in any case, so that the test's own assertion fails."""
+POLL_S = 0.05
 
 
 def load_until(is_enough: Callable[[Sequence[Operation]], bool]) -> AbstractContextManager[object]:
@@ -35,6 +40,42 @@ def load_until_written(least: int) -> AbstractContextManager[object]:
         return sum(call.function.changes for call in acknowledged) >= least
 
     return load_until(is_enough)
+
+
+def first_fault_until(
+    is_enough: Callable[[Sequence[Operation]], bool],
+) -> AbstractContextManager[object]:
+    """Keeps the first fault in force, and the load running, until its calls are enough.
+
+    ``is_enough`` gets the calls that began during the fault and have ended.
+    """
+    prove = Injector._prove
+
+    async def prove_later(injector, fault, context):
+        first, journal = next(iter(injector.records.values())), injector.journal
+        while context.id == first.id and journal.now() < LIMIT_NS:
+            calls = [call for call in journal.operations if call.start > first.began_ns]
+            if is_enough(calls) or await injector._pause(POLL_S):
+                break
+        return await prove(injector, fault, context)
+
+    return patch.object(Injector, "_prove", prove_later)
+
+
+def are_conclusive(calls: Sequence[Operation]) -> bool:
+    """Whether enough calls have succeeded for a verdict."""
+    answered = [done.call for done in calls if done.outcome is Outcome.OK]
+    return len(answered) >= FEW_OK and sum(call.function.changes for call in answered) >= MIN_WRITES
+
+
+@contextmanager
+def first_fault_until_violation() -> Iterator[None]:
+    """Begins the calls with the first fault, which lasts until the live check stops the load."""
+    with (
+        patch.object(Injector, "is_avoided", lambda injector, _: not injector.records),
+        first_fault_until(lambda _: False),
+    ):
+        yield
 
 
 def overload_ignored() -> AbstractContextManager[object]:

@@ -1,9 +1,10 @@
 """Runs a command without privileges, as the Unix user with the id 65534.
 
-    python -m tests.ordinary_user FOLDER… -- COMMAND
+    python -m tests.ordinary_user [--bare] FOLDER… -- COMMAND
 
-The user can use Docker and FUSE, and reach the folders even if they are in root's home. A folder
-that the user may not enter is replaced by an open one, in a private mount namespace.
+The user can reach the folders even if they are in root's home. A folder that the user may not enter
+is replaced by an open one, in a private mount namespace. The user can use Docker and FUSE. With
+``--bare``, these two and Rust are hidden.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import stat
 import subprocess
 import sys
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import NamedTemporaryFile, TemporaryDirectory
 
 from harness.agent import linux
 
@@ -41,7 +42,21 @@ def _give_own_fuse() -> None:
         subprocess.run(["umount", folder], check=True)
 
 
+def _hide_tools() -> None:
+    """Covers Docker, Rust and FUSE with a file that only root may open."""
+    programs = ("cargo", "rustc", "docker", "docker-compose", "fusermount", "fusermount3")
+    paths = [Path(folder, name) for folder in os.get_exec_path() for name in programs]
+    with NamedTemporaryFile() as cover:
+        for path in {path.resolve() for path in (*paths, FUSE, DOCKER)}:
+            if path.exists():
+                linux.mount(cover.name, str(path), "none", BIND)
+    os.environ.pop("DOCKER_HOST", None)
+
+
 def main(arguments: list[str]) -> None:
+    is_bare = arguments[0] == "--bare"
+    if is_bare:
+        arguments = arguments[1:]
     at = arguments.index("--")
     linux.unshare(linux.CLONE_NEWNS)
     linux.mount("none", "/", "none", linux.MS_REC | linux.MS_PRIVATE)
@@ -55,10 +70,12 @@ def main(arguments: list[str]) -> None:
         if not folder.exists():
             folder.mkdir(parents=True)
             linux.mount(f"/proc/self/fd/{descriptor}", str(folder), "none", BIND | linux.MS_REC)
-    if FUSE.exists() and not FUSE.stat().st_mode & stat.S_IWOTH:
+    if is_bare:
+        _hide_tools()
+    elif FUSE.exists() and not FUSE.stat().st_mode & stat.S_IWOTH:
         _give_own_fuse()
     os.chdir(Path.cwd())
-    os.setgroups([DOCKER.stat().st_gid] if DOCKER.exists() else [])
+    os.setgroups([DOCKER.stat().st_gid] if DOCKER.is_socket() else [])
     os.setgid(NOBODY)
     os.setuid(NOBODY)
     os.execvpe(arguments[at + 1], arguments[at + 1 :], {**os.environ, "HOME": str(Path.cwd())})

@@ -14,6 +14,7 @@ from tempfile import gettempdir
 
 from harness.core.errors import EnvironmentFailure
 from harness.runtime import programs
+from harness.runtime.vm import kernel, machine
 from tests.conftest import CI, unavailable
 
 SYSTEMD = Path("/run/systemd/system")
@@ -41,6 +42,16 @@ def need_programs(origin: str) -> Path:
     """
     try:
         return programs.get(origin) / "bin"
+    except EnvironmentFailure as error:
+        unavailable(str(error))
+
+
+def need_emulator() -> None:
+    """Installs QEMU, and puts the kernel of the emulated machine into the harness's cache."""
+    need_file(machine.QEMU, "qemu-system-x86")
+    need_file("/sbin/modprobe", "kmod")
+    try:
+        kernel.get_kernel()
     except EnvironmentFailure as error:
         unavailable(str(error))
 

@@ -2,6 +2,9 @@
 
 from hypothesis import HealthCheck, settings
 
+FEW_EXAMPLES = settings(max_examples=settings().max_examples // 3)
+"""For tests whose examples are slow."""
+
 ONLY_VIOLATIONS = settings(
     max_examples=settings().max_examples // 5,
     suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow],

@@ -12,14 +12,18 @@ import pytest
 from harness.checker.search.native import MISSING
 from tests.conftest import CI
 
+NO_CORE = f"no compiled core: {MISSING}"
+needs_core = pytest.mark.skipif(MISSING is not None, reason=NO_CORE)
+
 
 def need_native() -> None:
     """Skips the tests of a module if the native core is missing.
 
     Under CI, the tests are skipped only if cargo does not work. If it works, they run and fail.
     """
+    __tracebackhide__ = True  # Otherwise xdist takes the skips of all modules for one.
     if MISSING is not None and not (CI and _cargo_works()):
-        pytest.skip(f"no native core: {MISSING}", allow_module_level=True)
+        pytest.skip(NO_CORE, allow_module_level=True)
 
 
 def _cargo_works() -> bool:

@@ -17,6 +17,15 @@ jobs:
         with:
           budget: 60m
 
+  soak:
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/ci
+        with:
+          target: soak
+
   # The labs are written for Debian 12, so they run in a container. They have not been tested on
   # GitHub's runners, which have cgroup v2.
   remote:

@@ -14,23 +14,13 @@ jobs:
       fail-fast: false
       matrix:
         python-version: ["3.11", "3.14"]
-        target: [test, test-slow, test-systems]
+        target: [test-newcomer, tests, test-slow]
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/setup-python@v7
+      - uses: ./.github/actions/ci
         with:
+          target: ${{ matrix.target }}
           python-version: ${{ matrix.python-version }}
-      - run: sudo apt-get update && sudo apt-get install -y nftables iptables iproute2 etcd-server redis-server libzookeeper-java mariadb-server-core nats-server user-mode-linux
-      - uses: mamba-org/setup-micromamba@v3
-      - name: Add the source of PostgreSQL 15, which Ubuntu lacks
-        run: sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
-      - name: Allow the user namespaces of the tests without root
-        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      # Tests install packages and change users. These users must reach the files.
-      - name: Run the tests as root
-        run: |
-          chmod o+x "$HOME"
-          sudo --preserve-env env "PATH=$PATH" "PYTHON=$(command -v python)" bash .ci/run ${{ matrix.target }}
 
   verdict:
     runs-on: ubuntu-latest

@@ -12,7 +12,7 @@ from urllib.error import HTTPError
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, Error, Page, expect
+from playwright.sync_api import Browser, Page, expect
 
 from harness.cli.report import write_index
 from harness.core.plan import Plan, RunSpec
@@ -78,28 +78,23 @@ def status(address: str, **headers: str) -> int:
         return error.code
 
 
-def visit(page: Page, address: str) -> None:
-    """Opens the page. Tries again if Chromium reports that the machine's networks changed.
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Page]:
+    """A page whose requests Playwright sends.
 
-    This happens because other tests create networks at the same time.
+    Chromium cancels its own requests whenever another program creates a network.
     """
-    while True:
-        try:
-            page.goto(address)
-        except Error as error:
-            if "ERR_NETWORK_CHANGED" not in error.message:
-                raise
-        else:
-            return
+    with browser.new_context() as context:
+        context.route("http://*/**", lambda route: route.fulfill(response=route.fetch()))
+        yield context.new_page()
+        context.unroute_all(behavior="ignoreErrors")
 
 
-def test_failures_appear_while_the_suite_runs(browser: Browser, served: Served) -> None:
-    context = browser.new_context()
-    page = context.new_page()
+def test_failures_appear_while_the_suite_runs(served: Served, page: Page) -> None:
     messages: list[str] = []
     page.on("console", lambda message: messages.append(message.text))
     page.on("dialog", lambda dialog: messages.append(dialog.message))
-    visit(page, served.address)
+    page.goto(served.address)
     expect(page.get_by_role("heading", level=1)).to_have_text("No violation found")
     expect(page.get_by_text("It is still running.")).to_be_visible()
     folder = served.fail(3, LOST, f"7 additions are lost {HOSTILE}")
@@ -115,29 +110,25 @@ def test_failures_appear_while_the_suite_runs(browser: Browser, served: Served) 
         page.emulate_media(color_scheme=scheme)
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()
-    link = page.get_by_role("link", name="Report of the first run")
-    visit(page, link.evaluate("link => link.href"))
+    page.get_by_role("link", name="Report of the first run").click()
     expect(page.get_by_role("heading", level=1)).to_contain_text("7 additions are lost")
     assert folder.name in page.url
-    assert not [text for text in messages if "ERR_NETWORK_CHANGED" not in text]
-    context.close()
+    assert messages == []
 
 
 @pytest.mark.parametrize("live", [False, True])
-def test_the_filter_hides_other_entries(browser: Browser, served: Served, live: bool) -> None:
+def test_the_filter_hides_other_entries(served: Served, page: Page, live: bool) -> None:
     served.fail(3, LOST, "apples are lost")
     served.fail(4, LOST, "pears are lost")
-    with browser.new_context() as context:
-        page = context.new_page()
-        visit(page, served.address if live else write_index(served.out).as_uri())
-        page.get_by_label("Filter").fill("PEARS broken")
-        expect(page.locator("#hits")).to_have_text("1 of 4 entries")
-        if live:
-            served.fail(2, LOST, "more pears are lost")
-        expect(page.locator("tbody tr:visible")).to_have_count(2 if live else 1)
-        expect(page.locator(".failure")).to_be_hidden()
-        page.get_by_label("Filter").clear()
-        expect(page.locator(".failure")).to_be_visible()
+    page.goto(served.address if live else write_index(served.out).as_uri())
+    page.get_by_label("Filter").fill("PEARS broken")
+    expect(page.locator("#hits")).to_have_text("1 of 4 entries")
+    if live:
+        served.fail(2, LOST, "more pears are lost")
+    expect(page.locator("tbody tr:visible")).to_have_count(2 if live else 1)
+    expect(page.locator(".failure")).to_be_hidden()
+    page.get_by_label("Filter").clear()
+    expect(page.locator(".failure")).to_be_visible()
 
 
 def test_only_the_folder_is_served_and_nothing_is_changed(served: Served) -> None:

@@ -66,6 +66,7 @@ def test_the_suite_of_the_readme_passes(github: GitHub) -> None:
     assert "::error" not in job.log and "::warning" not in job.log
 
 
+@pytest.mark.soak
 def test_the_next_job_knows_the_failure_of_a_failed_job(github: GitHub) -> None:
     install(github, "harness", f'exec {sys.executable} -m harness "$@"')
     for run, new in ((1, True), (2, False)):
@@ -77,6 +78,7 @@ def test_the_next_job_knows_the_failure_of_a_failed_job(github: GitHub) -> None:
     assert [[*it] for it in github.caches.values()] == [["results/results.sqlite"]] * 2
 
 
+@pytest.mark.soak
 def test_uses_have_their_own_artifacts_and_results(github: GitHub) -> None:
     def use(job: Job, mark: str, **inputs: str) -> list[str]:
         job.env["MARK"] = mark
@@ -145,6 +147,7 @@ def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
     assert job.failed and job.log == "Error: Process completed with exit code 1.\n"
 
 
+@pytest.mark.soak
 def test_the_core_is_built_once_for_each_version_of_its_source(github: GitHub) -> None:
     def builds(run: int) -> bool:
         job = github.job(EMPTY, run=run)

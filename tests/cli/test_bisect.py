@@ -20,7 +20,6 @@ from harness.store import load_run
 from harness.suites.campaign import Share
 from tests import services
 from tests.cli.commands import (
-    attempts,
     command,
     environment,
     harness,
@@ -30,6 +29,7 @@ from tests.cli.commands import (
     start,
     until,
 )
+from tests.rates import at_rate
 
 pytestmark = pytest.mark.slow
 
@@ -174,6 +174,7 @@ def test_runs_use_the_files_of_each_commit_and_change_nothing(tmp_path: Path, fa
     assert state(tmp_path) == before
 
 
+@pytest.mark.soak
 def test_git_bisect_run_skips_a_commit_that_does_not_start(tmp_path: Path, failed) -> None:
     commits = repository(tmp_path, "shop.py", [CORRECT, CORRECT, "syntax error", CORRECT, BUGGY])
     git(tmp_path, "bisect", "start", "HEAD", "HEAD~4")
@@ -266,8 +267,11 @@ def test_paths_lead_to_the_files_of_the_commit(tmp_path: Path, monkeypatch) -> N
 def bisect_real_nodes(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
     """Makes runs until one fails, and searches the last five commits."""
     run = ("run", *options, "--nemesis", "partition:leader", "--time-limit", "12")
-    seeds = attempts(range(1, 11), "the run found no violation")
-    assert any(harness_process(*run, f"--seed={it}", cwd=folder).returncode == 1 for it in seeds)
+
+    def once(seed: int) -> subprocess.CompletedProcess[str]:
+        return harness_process(*run, f"--seed={seed}", cwd=folder)
+
+    at_rate(1, 10, once, lambda done: done.returncode == 1)
     arguments = ("bisect", "runs/latest", "--good", "HEAD~4", "--json")
     done = harness_process(*arguments, cwd=folder, timeout_s=3000)
     print(done.stdout, done.stderr)

@@ -28,6 +28,7 @@ from harness.runs.plan.prepare import plan_of, prepare, prepare_again
 from harness.runs.search.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.slow
 
@@ -120,6 +121,7 @@ def test_the_events_include_the_fate_of_messages(tmp_path: Path) -> None:
     assert {it.kind for it in timeline.between(0, 100 * MILLISECOND)} == {"call", "message"}
 
 
+@pytest.mark.soak
 def test_a_bug_in_transactions_needs_no_fault_even_in_a_script(tmp_path: Path) -> None:
     spec = replace(LIGHT, nemeses=(), workload="list-append", rate=100.0, time_limit_s=1.0)
     first = run_quietly(prepare(replace(spec, bugs=("snapshot-reused",))), tmp_path)
@@ -185,7 +187,7 @@ def test_without_time_nothing_is_stored(failing: Path, tmp_path: Path) -> None:
     assert load_run(failing).explanation is None
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, in_soak(signal.SIGTERM)])
 def test_an_interruption_keeps_the_result_and_leaves_nothing_else(
     number: int, failing: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

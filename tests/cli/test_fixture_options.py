@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 FILE = """
 [target]
 nodes = "3"
@@ -33,6 +35,7 @@ def test(harness_options, cluster):
 """
 
 
+@pytest.mark.slow
 def test_the_values_of_the_file_are_converted(tmp_path: Path) -> None:
     (tmp_path / "harness.toml").write_text(FILE)
     (tmp_path / "test_it.py").write_text(TEST)

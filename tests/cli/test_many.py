@@ -50,6 +50,7 @@ def test_the_first_violation_ends_the_series_and_can_be_repeated(tmp_path: Path)
     assert last_json(again)["digest"] == failed["digest"]
 
 
+@pytest.mark.soak
 def test_keep_going_finds_every_seed_that_fails(tmp_path: Path) -> None:
     arguments = (*STALE, "--test-count", "5", "--seed", "1", "--keep-going", "--json")
     done = harness(*arguments, cwd=tmp_path)

@@ -19,7 +19,8 @@ from harness.core.operations import Call
 from harness.core.run import RunRecord
 from harness.runs.plan.prepare import plan_of
 from harness.store import load_run
-from tests.cli.commands import conclusive, harness, last_json, need
+from tests.cli.commands import harness, last_json, need
+from tests.rates import conclusive
 
 QUICK = ("--nodes", "3", "--time-limit", "6", "--seed", "2")
 
@@ -124,6 +125,7 @@ def test_a_run_without_a_history_or_a_plan_is_refused_in_one_line(run: Path) -> 
     assert not (run.parent / "runs").exists()
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_a_replay_in_netns_makes_the_same_calls(tmp_path: Path) -> None:
     need("netns")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 import harness
 from tests.cli.commands import harness as command
 from tests.cli.commands import last_json, run_pytest
@@ -39,6 +41,7 @@ def test_check_loads_the_plug_ins_of_the_run(tmp_path: Path) -> None:
     assert "mine" in last_json(again)["checkers"], again.stderr
 
 
+@pytest.mark.slow
 def test_the_folder_in_harness_options_is_used(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(
         "import pytest\n"

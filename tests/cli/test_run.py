@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
+from harness.core.operations import Outcome
 from harness.store.load import load_run
-from tests.cli.commands import RUNTIMES, UNTIL_FOUND, conclusive, harness, last_json, need
+from tests.cli.commands import UNTIL_FOUND, harness, last_json, need
+from tests.load import (
+    are_conclusive,
+    first_fault_until,
+    first_fault_until_violation,
+)
 
-pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
+pytestmark = pytest.mark.parametrize(
+    ("runtime", "firewall"),
+    [
+        pytest.param("docker", "iptables", marks=pytest.mark.docker),
+        pytest.param("netns", "nft", marks=[pytest.mark.netns, pytest.mark.soak]),
+    ],
+)
 
-FAULTS = "partition:reject,kill,clock:jump,resources:io"
+FAULTS = "partition:reject,kill:leader,clock:jump,resources:io"
 
 
-def test_the_correct_cluster_passes(runtime: str, tmp_path: Path, monkeypatch) -> None:
+def test_the_correct_cluster_passes(runtime, firewall, tmp_path, monkeypatch) -> None:
     need(runtime)
     monkeypatch.setattr("harness.reports.plain.COUNTS_EVERY_NS", 10**9)
-    done = conclusive(
-        harness,
-        *("run", "--runtime", runtime, "--nemesis", FAULTS, "--nodes", "3"),
-        *("--time-limit", "12", "--seed", "7", "--json"),
-        cwd=tmp_path,
-    )
+    with first_fault_until(are_conclusive):
+        done = harness(
+            *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", FAULTS),
+            *("--nodes", "3", "--time-limit", "12", "--seed", "7", "--json"),
+            cwd=tmp_path,
+        )
     assert done.returncode == 0, done.stdout + done.stderr
     answer = last_json(done)
     assert answer["verdict"] == "valid" and answer["exit_code"] == 0 and answer["seed"] == 7
@@ -45,22 +55,25 @@ def test_the_correct_cluster_passes(runtime: str, tmp_path: Path, monkeypatch) -
     assert again.returncode == 0, again.stdout + again.stderr
 
 
-def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_path: Path) -> None:
+def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime, firewall, tmp_path) -> None:
     """After the first run that finds the bug, no further run may start.
 
     The live check needs a stale read. With this bug, a node serves them as long as it is cut off.
     """
     need(runtime)
-    done = harness(
-        *("run", "--runtime", runtime, "--nemesis", "partition:leader", "--nodes", "3"),
-        *("--bug", "local-read-follower", *UNTIL_FOUND, "--test-count", "4"),
-        *("--seed", "0", "--json"),
-        cwd=tmp_path,
-    )
+    with first_fault_until_violation():
+        done = harness(
+            *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", "partition:leader"),
+            *("--nodes", "3", "--bug", "local-read-follower", *UNTIL_FOUND, "--test-count", "4"),
+            *("--jobs", "1", "--seed", "0", "--json"),
+            cwd=tmp_path,
+        )
     assert done.returncode == 1, done.stdout + done.stderr
     assert done.stdout.count("✕ BROKEN") == 1
     folder = tmp_path / "runs" / "latest"
     record = load_run(folder)
+    (fault,) = record.faults
+    assert fault.kind == "partition" and fault.undone
     noticed = record.noticed
     assert noticed is not None and noticed.stopped
     assert record.load_ns[1] < float(UNTIL_FOUND[1]) * 1e9
@@ -86,3 +99,24 @@ def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime: str, tmp_pat
         *("check", str(folder / "history.jsonl"), "--model", "cas-register", "--json"), cwd=tmp_path
     )
     assert bare.returncode == 1, bare.stdout + bare.stderr
+
+
+def test_writes_that_no_majority_had_are_lost_after_a_partition(runtime, firewall, tmp_path):
+    """With this bug, a leader that is cut off acknowledges writes until its election time-out."""
+    need(runtime)
+
+    def both_sides_have_written(calls):
+        additions = (call for call in calls if call.call.f == "add")
+        return len({call.node for call in additions if call.outcome is Outcome.OK}) == 3
+
+    with first_fault_until(both_sides_have_written):
+        done = harness(
+            *("run", "--runtime", runtime, "--firewall", firewall, "--nemesis", "partition:leader"),
+            *("--nodes", "3", "--bug", "early-ack", "--workload", "set", "--keep-going"),
+            *("--election-timeout", "3000,4000", "--time-limit", "4", "--seed", "1"),
+            cwd=tmp_path,
+        )
+    assert done.returncode == 1, done.stdout + done.stderr
+    record = load_run(tmp_path / "runs" / "latest")
+    assert record.faults[0].proven
+    assert "raft lost data" in record.ending.sentence

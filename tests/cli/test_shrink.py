@@ -100,6 +100,7 @@ def test_a_run_without_a_violation_cannot_be_shrunk(failing: Path, tmp_path: Pat
     assert done.returncode == 2 and "nothing to shrink: no check found a violation" in done.stderr
 
 
+@pytest.mark.soak
 def test_a_run_that_no_longer_fails_cannot_be_shrunk(failing: Path, tmp_path: Path) -> None:
     folder = tmp_path / "run"
     shutil.copytree(failing, folder)
@@ -112,6 +113,7 @@ def test_a_run_that_no_longer_fails_cannot_be_shrunk(failing: Path, tmp_path: Pa
     assert not (tmp_path / "runs").exists()
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_in_netns_the_share_of_failing_runs_is_reported(tmp_path: Path) -> None:
     need("netns")

@@ -3,6 +3,9 @@
 Runtimes with real nodes are tested with each firewall (nft and iptables). All tests with the same
 runtime and firewall use the same cluster. After each test, the faults in the cluster are undone.
 
+CI runs all tests on netns with nft, and those that are marked ``differs`` also on Docker with
+iptables. ``make soak`` runs the other combinations.
+
 Runtimes on other machines are tested in their labs (see tests/remote/conftest.py).
 
 To add a runtime, add a line to :data:`REAL`. The module of the runtime is imported only when its
@@ -71,8 +74,7 @@ def _variants(name: str, module: str, runtime: str, spec: RunSpec | None = None)
         pytest.param(
             Variant(name, module, runtime, firewall, spec),
             id=f"{name}-{firewall}",
-            # netns tests the same rules faster, and the tests of Compose use iptables in Docker.
-            marks=[mark, pytest.mark.soak] if (name, firewall) == ("docker", "iptables") else mark,
+            marks=mark,
         )
         for firewall in ("nft", "iptables")
     ]
@@ -101,7 +103,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Runs a test with the clusters of all variants that support it."""
     if "running" in metafunc.fixturenames:
         real = metafunc.definition.get_closest_marker("kernel") is not None
-        variants = REAL if real else [*SIMULATED, *REAL]
+        in_ci = {"netns-nft"}
+        if metafunc.definition.get_closest_marker("differs"):
+            in_ci.add("docker-iptables")
+        variants = [] if real else [*SIMULATED]
+        for case in REAL:
+            (variant,), marks = case.values, [*case.marks]
+            if variant.spec is None and case.id not in in_ci:
+                marks.append(pytest.mark.soak)
+            variants.append(pytest.param(variant, id=case.id, marks=marks))
         metafunc.parametrize("running", variants, indirect=True, scope="package")
 
 

@@ -19,6 +19,7 @@ async def hit(world: World, how: str, share: float = 1, node: str = "n1") -> Non
     await world.cluster.network.shape("a", {(CLIENTS, node): behaviour})
 
 
+@pytest.mark.differs
 def test_a_reset_replaces_the_answer_to_a_request_that_took_effect(world: World) -> None:
     async def body() -> None:
         count, before = int(await world.ask("n1", "count")), await counts(world)

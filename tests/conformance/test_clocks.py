@@ -52,6 +52,7 @@ def test_a_reader_never_sees_an_incomplete_file(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.differs
 def test_only_the_processes_of_one_node_are_skewed(world: World) -> None:
     world.need(PROCESS_CLOCKS)
     clocks, processes = world.cluster.clocks, world.cluster.processes

@@ -48,6 +48,7 @@ async def fresh(world: World) -> None:
     assert await world.ask("n1", "wipe") == "done"
 
 
+@pytest.mark.differs
 def test_a_power_loss_takes_what_was_not_synced(world: World, disks: DiskControl) -> None:
     async def body() -> None:
         processes = world.cluster.processes

@@ -34,6 +34,7 @@ from harness.runtime.docker.owner import RUN
 from harness.runtime.docker.provisioner import provisioned
 from harness.target.adapters.custom.target import CustomTarget
 from tests.conftest import unavailable
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.docker
 
@@ -203,7 +204,7 @@ def test_an_interrupted_harness_removes_everything(
     assert of_run(engine, run_id) == []
 
 
-@pytest.mark.parametrize("after_s", [0.0, 0.15, 0.3, 0.6])
+@pytest.mark.parametrize("after_s", [0.3, *map(in_soak, (0.0, 0.15, 0.6))])
 def test_cancelled_while_building(
     engine: Engine, run_id: str, tmp_path: Path, after_s: float
 ) -> None:

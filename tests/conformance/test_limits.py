@@ -25,6 +25,7 @@ def resources(world: World) -> Iterator[ResourceControl]:
     world.run(made.limit("n1", Limit()))
 
 
+@pytest.mark.differs
 def test_processor_time(world: World, resources: ResourceControl) -> None:
     async def is_slowed() -> bool:
         """Tries 40 ms of work with 5 ms of processor time in each 100 ms.
@@ -51,6 +52,7 @@ def test_processor_time(world: World, resources: ResourceControl) -> None:
     world.run(body())
 
 
+@pytest.mark.differs
 def test_memory(world: World, resources: ResourceControl) -> None:
     async def body() -> None:
         assert await world.ask("n1", "hoard 1") == "done"
@@ -72,6 +74,7 @@ def test_memory(world: World, resources: ResourceControl) -> None:
     world.run(body())
 
 
+@pytest.mark.differs
 def test_descriptors(world: World, resources: ResourceControl) -> None:
     async def body() -> None:
         # The connection of the question uses one descriptor. It is closed when the next question

@@ -24,6 +24,9 @@ def others(*cut: Link) -> list[Link]:
     return [link for link in ALL if link not in cut]
 
 
+pytestmark = pytest.mark.differs
+
+
 def test_nodes_are_dialled_and_see_each_other(world: World) -> None:
     async def body() -> None:
         assert set(world.cluster.addresses) == set(NODES)

@@ -10,6 +10,7 @@ import pytest
 
 from tests.cli.commands import RUNTIMES, harness, need
 from tests.killing import RAISES, Run, left_after_sweeps, recorded
+from tests.marks import in_soak, mainly
 
 KILL, INT, TERM = signal.SIGKILL, signal.SIGINT, signal.SIGTERM
 
@@ -25,26 +26,14 @@ Agent.close = close
 """
 
 HOLDS_FIRST_FAULT = """
-import asyncio
 import os
-from harness.core.operations import Outcome
-from harness.engine.injection import Injector
-from harness.runs.judge.adequacy import FEW_OK
-async def prove(self, fault, context, given=Injector._prove):
-    if context.id == next(iter(self.records)):
-        since_ns, calls = self.records[context.id].began_ns, self.journal.operations
-        while not os.path.exists({released!r}) or FEW_OK > sum(
-            call.outcome is Outcome.OK and call.start > since_ns for call in calls
-        ):
-            await asyncio.sleep(0.05)
-    return await given(self, fault, context)
-Injector._prove = prove
+from tests.load import are_conclusive, first_fault_until
+first_fault_until(lambda calls: os.path.exists({released!r}) and are_conclusive(calls)).start()
 """
 """The first fault and the load last until a file exists, and until the run is conclusive."""
 
-pytestmark = pytest.mark.parametrize("runtime", RUNTIMES)
 
-
+@pytest.mark.parametrize("runtime", RUNTIMES)
 def test_killed_while_it_starts(runtime: str, tmp_path: Path) -> None:
     need(runtime)
     run = Run(runtime, tmp_path, 1)
@@ -54,6 +43,7 @@ def test_killed_while_it_starts(runtime: str, tmp_path: Path) -> None:
     assert left_after_sweeps(run) == []
 
 
+@pytest.mark.parametrize("runtime", mainly("docker"))
 def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_path: Path) -> None:
     """Removing the leftovers of the killed run does not disturb the other run."""
     need(runtime)
@@ -84,9 +74,10 @@ def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_pat
     assert checked.returncode in (0, 3), checked.stdout + checked.stderr
 
 
+@pytest.mark.parametrize("runtime", mainly("netns"))
 @pytest.mark.parametrize(
     ("signals", "prologue"),
-    [((INT,), ""), ((TERM,), ""), ((INT,), IMPATIENT)],
+    [in_soak((INT,), ""), ((TERM,), ""), ((INT,), IMPATIENT)],
     ids=["int", "term", "int, and again while it cleans up"],
 )
 def test_interrupted(
@@ -104,6 +95,7 @@ def test_interrupted(
     assert (record.folder / "report.html").exists()
 
 
+@pytest.mark.parametrize("runtime", mainly("netns"))
 def test_a_bug_in_the_harness(runtime: str, tmp_path: Path) -> None:
     need(runtime)
     run = Run(runtime, tmp_path, 3, prologue=RAISES)

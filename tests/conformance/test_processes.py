@@ -14,6 +14,7 @@ from tests.conformance.conftest import SERVER, World, until
 from tests.conformance.echo_server import PORT
 
 
+@pytest.mark.differs
 def test_a_kill_ends_the_server_and_keeps_the_node(world: World) -> None:
     async def body() -> None:
         processes = world.cluster.processes
@@ -70,6 +71,7 @@ def test_a_stop_asks_first(world: World) -> None:
     world.run(until(ends_when_asked))  # On a busy machine, the kill may come before the farewell.
 
 
+@pytest.mark.differs
 @pytest.mark.kernel
 def test_a_paused_server_accepts_connections_but_does_not_answer(world: World) -> None:
     async def body() -> None:

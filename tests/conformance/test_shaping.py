@@ -31,6 +31,7 @@ async def assert_round_trip(world: World, link: Link, least_ms: int, most_ms: in
     await until(in_time)
 
 
+@pytest.mark.differs
 def test_a_delay_affects_only_its_direction(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network
@@ -148,6 +149,7 @@ def test_a_delay_does_not_throttle_a_connection(world: World) -> None:
     world.run(body())
 
 
+@pytest.mark.differs
 def test_shapes_and_cuts_are_independent(world: World) -> None:
     async def body() -> None:
         network = world.cluster.network

@@ -115,8 +115,10 @@ def findings(folder: Path) -> set[str]:
     return {it.kind for result in results for it in result.anomalies}
 
 
-@pytest.mark.parametrize("mode", ["correct", "cached"])
-@pytest.mark.parametrize("is_program", [False, True], ids=["class", "program"])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mode", "is_program"), [("correct", False), ("cached", False), ("cached", True)]
+)
 def test_only_the_faulty_server_is_reported(tmp_path, server, mode, is_program) -> None:
     server.mode, is_faulty = mode, mode == "cached"
     client = ("--client", f"{SERVER} call 127.0.0.1:{server.server_address[1]}") * is_program
@@ -131,6 +133,7 @@ def test_only_the_faulty_server_is_reported(tmp_path, server, mode, is_program) 
     assert harness("report", "runs/latest", cwd=tmp_path).returncode == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "named"),
     [
@@ -214,6 +217,7 @@ def test_one_wrong_answer_to_the_single_client_is_no_mistake(tmp_path) -> None:
     assert result.passed, result.story
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_a_rare_mistake_is_told_from_a_damaged_system(tmp_path, is_damaged) -> None:
     """Neither shows before the load, in which a key gets more changes than before it."""

@@ -22,6 +22,7 @@ from tests.cli.commands import need
 from tests.custom import witness_client
 from tests.custom.example_store import SERVER, STORE
 from tests.load import load_until
+from tests.marks import in_soak
 
 URL = "postgresql://127.0.0.1/shop"
 
@@ -55,17 +56,20 @@ def test_clients_exist_before_the_load_and_work_within_the_recorded_times(tmp_pa
     assert len(pids - {os.getpid()}) == processes and (os.getpid() in pids) == (not processes)
 
 
+@pytest.mark.slow
 def test_a_crash_of_a_process_leaves_its_calls_unknown(tmp_path):
     record = run(tmp_path, witness("Crashing", time_limit=60))
     assert record.ending.exit_code == 5
     assert {it.outcome for it in record.history.operations} == {Outcome.INFO}
 
 
+@pytest.mark.slow
 def test_a_client_gets_the_answers_and_errors_of_the_cluster(tmp_path):
     record = run(tmp_path, witness("Addressless"))
     assert {it.error for it in record.history.operations} == {"n1 UsageError"}
 
 
+@pytest.mark.slow
 def test_sql_clients_use_the_tables_of_the_run(tmp_path):
     record = run(tmp_path, {"sql": f"sqlite:///{tmp_path}/test.db"})
     assert not any(it.anomalies for it in record.results)
@@ -83,10 +87,11 @@ def test_processes_reach_the_nodes_in_netns(tmp_path):
     assert {it.outcome for it in run(tmp_path, system).history.operations} == {Outcome.OK}
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs pidfd")
 @pytest.mark.parametrize(
     "number",
-    [signal.SIGKILL, *(pytest.param(it, marks=pytest.mark.soak) for it in (signal.SIGINT, 0))],
+    [signal.SIGKILL, *(in_soak(it) for it in (signal.SIGINT, 0))],
 )
 def test_no_process_outlives_a_run_with_a_driver_that_hangs(tmp_path, number):
     """The signal 0 has no effect, so that the calls time out."""

@@ -12,8 +12,9 @@ from threading import Thread
 import pytest
 
 from harness.cli.new import LANGUAGES
-from tests.cli.commands import ROOT, conclusive, harness, harness_process, need
+from tests.cli.commands import ROOT, harness, harness_process, need
 from tests.packages import need_programs
+from tests.rates import conclusive
 
 TOOLS = {
     "go": ("go", "conda:go-nocgo@1.26"),

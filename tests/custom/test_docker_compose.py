@@ -29,6 +29,7 @@ from tests.custom.compose_files import docker, inside, left_over, node, state_of
 from tests.custom.redirected_store import Store, get
 from tests.load import load_until_written
 from tests.long_lease import lengthen
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.docker
 
@@ -113,6 +114,7 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
     assert not left_over()
 
 
+@pytest.mark.soak
 def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, tmp_path):
     ends = {"image": image, "command": ["python3", "-c", "print('done')"]}
     file = write(tmp_path, {"b": node(image, "b"), "c": ends, "init": {**ends, "command": "cat x"}})
@@ -124,6 +126,7 @@ def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, 
     assert not left_over()
 
 
+@pytest.mark.soak
 def test_sentinels_stay_with_the_majority(image, tmp_path):
     file = write(tmp_path, {it: node(image, it) for it in ("a", "b", "sentinel")})
 
@@ -138,6 +141,7 @@ def test_sentinels_stay_with_the_majority(image, tmp_path):
     asyncio.run(story())
 
 
+@pytest.mark.soak
 def test_clients_stay_with_their_node_if_running_containers_swap_addresses(image, tmp_path):
     class Named:
         def __init__(self, node):
@@ -234,7 +238,7 @@ def send(sender, receiver, address, count=1):
 
 
 @pytest.mark.usefixtures("long_lease")
-@pytest.mark.parametrize("firewall", ["nft", "iptables"])
+@pytest.mark.parametrize("firewall", ["nft", in_soak("iptables")])
 def test_faults_apply_to_ipv6(stack, firewall):
     a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
     a, b = sorted((a, b))
@@ -319,7 +323,7 @@ def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(st
     asyncio.run(story())
 
 
-@pytest.mark.parametrize("firewall", ["nft", "iptables"])
+@pytest.mark.parametrize("firewall", [in_soak("nft"), "iptables"])
 def test_a_cut_of_running_containers_expires_without_the_agent(stack, firewall):
     async def story():
         async with harness.cluster(

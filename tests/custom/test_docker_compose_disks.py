@@ -129,7 +129,8 @@ def test_mounted_folders_follow_a_recording_and_an_archive(shop, tmp_path):
     on_cluster(shop, tmp_path, steps, disks=True)
 
 
-@pytest.mark.parametrize("disks", [False, pytest.param(True, marks=pytest.mark.soak)])
+@pytest.mark.soak
+@pytest.mark.parametrize("disks", [False, True])
 def test_a_wiped_node_has_its_initial_content(shop, tmp_path, disks):
     async def steps(_, processes, run):
         run(WRITE)
@@ -143,6 +144,7 @@ def test_a_wiped_node_has_its_initial_content(shop, tmp_path, disks):
     assert (tmp_path / "nodes/a/log.txt").read_text() == "started\nstarted again\n"
 
 
+@pytest.mark.soak
 def test_without_a_data_folder_the_faults_are_refused_or_left_out(image, tmp_path):
     file = write(tmp_path, {"a": {"image": image}})
 

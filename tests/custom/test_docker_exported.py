@@ -19,8 +19,9 @@ from harness.runtime.exported.export import export
 from harness.runtime.exported.project import Project
 from harness.runtime.exported.runtime import ExportedRuntime
 from harness.store import codec
-from tests.cli.commands import ROOT, harness_process, need
+from tests.cli.commands import ROOT, harness_process
 from tests.custom.compose_files import FILL, docker, left_over, state_of, write
+from tests.packages import need_emulator
 
 pytestmark = pytest.mark.docker
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="exported images need root")
@@ -165,7 +166,7 @@ def test_a_failed_set_up_is_named(image, cache, tmp_path):
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
 def test_a_violation_in_the_machine_repeats_without_the_compose_file(image, tmp_path):
-    need("vm")
+    need_emulator()
     store = ROOT / "examples/store"
 
     def harness(*words):

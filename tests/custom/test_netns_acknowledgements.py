@@ -13,8 +13,15 @@ from harness.analysis.quorum_watch import watches
 from harness.core import findings
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
+from harness.nemesis import majority
+from harness.nemesis.majority import UnsyncedFault
 from harness.store.load import load_run
-from tests.cli.commands import attempts, need
+from tests.cli.commands import need
+from tests.load import (
+    LIMIT_NS,
+    first_fault_until,
+)
+from tests.rates import at_rate
 
 pytestmark = pytest.mark.netns
 
@@ -25,7 +32,7 @@ SERVER = (
     # On a busy machine, a faster leader would step down before the first write.
     + " --election-timeout 900,1300"
 )
-SOAK = pytest.mark.soak
+NODES = ("n1", "n2", "n3")
 
 
 class Once(Store):
@@ -60,39 +67,70 @@ def run(out: Path, nemesis: str, client: type, workload: str, bug: str = "", **m
     return load_run(result.folder)
 
 
+def has_early_write(record: RunRecord) -> bool:
+    return any(watch.acknowledged for _, watch in watches(record.faults))
+
+
+@pytest.mark.soak  # A write must reach the leader before it notices the fault and steps down.
 @pytest.mark.parametrize(
     ("nemesis", "bug"),
     [
         ("unsynced", "early-ack"),
-        pytest.param("unsynced", "", marks=SOAK),
-        pytest.param("unsynced", "quorum-off-by-one", marks=SOAK),
-        pytest.param("unsynced:leader", "", marks=SOAK),
-        pytest.param("unreplicated", "early-ack", marks=SOAK),
-        pytest.param("unreplicated", "", marks=SOAK),
+        ("unsynced", ""),
+        ("unsynced", "quorum-off-by-one"),
+        ("unsynced:leader", ""),
+        ("unreplicated", "early-ack"),
+        ("unreplicated", ""),
     ],
 )
 def test_only_a_faulty_server_acknowledges_and_loses(
     tmp_path: Path, nemesis: str, bug: str
 ) -> None:
-    for seed in attempts(range(1, 5), "no write was acknowledged during the fault"):
-        record = run(tmp_path, nemesis, Once, "register", bug, seed=seed)
-        if not bug or any(watch.acknowledged for _, watch in watches(record.faults)):
-            break
+    def once(seed: int) -> RunRecord:
+        return run(tmp_path, nemesis, Once, "register", bug, seed=seed)
+
+    record = at_rate(2, 4, once, has_early_write) if bug else once(1)
     assert record.ending.outcome is (RunOutcome.BROKEN if bug else RunOutcome.PASSED)
     ((_, watch),) = watches(record.faults)
     assert bool(watch.acknowledged) == bool(bug)
     assert any(watch.condition in it for it in record.ending.remarks)
 
 
+def test_a_write_without_a_synced_majority_is_lost(tmp_path: Path, monkeypatch) -> None:
+    """The syncs are held until a write is acknowledged, and the leader is patient."""
+
+    def gaps_until_acknowledged(context):
+        since_ns = context.seen.now()
+        while not any(context.seen.acknowledged(NODES, since_ns)) and context.seen.now() < LIMIT_NS:
+            yield 0.1
+        yield 0.1
+
+    watch_writes = UnsyncedFault._run
+
+    async def watch_until_acknowledged(fault, context, leader):
+        monkeypatch.setattr(majority, "GAPS_S", gaps_until_acknowledged(context))
+        await watch_writes(fault, context, leader)
+
+    monkeypatch.setattr(UnsyncedFault, "_run", watch_until_acknowledged)
+    monkeypatch.setattr(f"{__name__}.SERVER", f"{SERVER} --election-timeout 3000,4000")
+    record = run(tmp_path, "unsynced:followers", Once, "register", "early-ack")
+    assert record.ending.outcome is RunOutcome.BROKEN
+    (_, watch), *_ = watches(record.faults)
+    assert watch.acknowledged
+    assert any(watch.condition in remark for remark in record.ending.remarks)
+
+
 def test_a_blind_retry_is_found(tmp_path: Path) -> None:
-    for seed in attempts(range(1, 5), "the run found no violation"):
-        record = run(tmp_path, "answers", Retries, "append", seed=seed, time_limit=4 * seed)
-        if record.ending.outcome is RunOutcome.BROKEN:
-            break
+    def show_a_duplicate(calls) -> bool:
+        lists = (call.result for call in calls if call.call.f == "read" and call.result)
+        return any(len(set(elements)) < len(elements) for elements in lists)
+
+    with first_fault_until(show_a_duplicate):
+        record = run(tmp_path, "answers:reset", Retries, "append")
     assert findings.DUPLICATE_ELEMENT in {it.kind for one in record.results for it in one.anomalies}
 
 
-@SOAK
+@pytest.mark.soak
 @pytest.mark.parametrize("client", [Once, Store])
 def test_no_retry_and_a_safe_retry_pass(tmp_path: Path, client: type) -> None:
     assert run(tmp_path, "answers", client, "append").ending.outcome is RunOutcome.PASSED

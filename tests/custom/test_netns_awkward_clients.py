@@ -3,22 +3,37 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
 import pytest
 
 import harness
 from harness.core.outcome import RunOutcome
-from tests.cli.commands import attempts, need
+from tests.cli.commands import need
 from tests.custom import line_server
+from tests.load import (
+    are_conclusive,
+    first_fault_until,
+)
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.netns
 
 
-@pytest.mark.parametrize("bug", ["half-requests", pytest.param("none", marks=pytest.mark.soak)])
-def test_only_a_server_that_executes_half_a_request_fails(tmp_path: Path, bug: str) -> None:
+def show_half_an_element(calls) -> bool:
+    sets = (call.result for call in calls if call.call.f == "read" and call.result)
+    return any(min(elements) < 0 for elements in sets)
+
+
+@pytest.mark.parametrize(
+    ("bug", "is_enough", "outcome"),
+    [
+        ("half-requests", show_half_an_element, RunOutcome.BROKEN),
+        in_soak("none", are_conclusive, RunOutcome.PASSED),
+    ],
+)
+def test_only_a_server_that_executes_half_a_request_fails(tmp_path, bug, is_enough, outcome):
     need("netns")
-    for seed in attempts(range(1, 5), "the run found no violation"):
+    with first_fault_until(is_enough):
         result = harness.run(
             client=line_server.Client,
             server=f"{sys.executable} {line_server.__file__} {bug}",
@@ -27,11 +42,8 @@ def test_only_a_server_that_executes_half_a_request_fails(tmp_path: Path, bug: s
             nodes=1,
             concurrency=20,
             rate=200,
-            time_limit=4 * seed,
-            seed=seed,
+            time_limit=4,
+            seed=1,
             out=tmp_path,
         )
-        outcome = result.ending.outcome
-        if bug == "none" or outcome is RunOutcome.BROKEN:
-            break
-    assert outcome is (RunOutcome.PASSED if bug == "none" else RunOutcome.BROKEN)
+    assert result.ending.outcome is outcome, result.story

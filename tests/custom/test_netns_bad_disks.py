@@ -12,6 +12,7 @@ from harness.core.verdict import Verdict
 from harness.runs.judge.lost_files import lost_files
 from harness.store.load import load_run
 from tests.cli.commands import need
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.netns
 
@@ -37,20 +38,16 @@ class Counters:
             return json.loads(answer)
 
 
-def soak(*values):
-    return pytest.param(*values, marks=pytest.mark.soak)
-
-
 @pytest.mark.parametrize(
     ("how", "reaction", "verdicts"),
     [
         ("flip", "exit", {}),
         ("io-error", "segfault", {"crashes": INVALID}),
-        soak("truncate", "exit", {}),
-        soak("misdirect", "refuse", {}),
-        soak("torn", "late", {"liveness": UNKNOWN}),
-        soak("flip", "forget", {"counter": INVALID}),
-        soak("full", "abort", {}),
+        in_soak("truncate", "exit", {}),
+        in_soak("misdirect", "refuse", {}),
+        in_soak("torn", "late", {"liveness": UNKNOWN}),
+        in_soak("flip", "forget", {"counter": INVALID}),
+        in_soak("full", "abort", {}),
     ],
 )
 def test_a_server_may_refuse_but_not_forget_or_crash(tmp_path, how, reaction, verdicts):

@@ -13,6 +13,7 @@ from tests import services
 from tests.cli.commands import harness as command
 from tests.cli.commands import need, run_pytest
 from tests.doc_pages import blocks
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.netns
 
@@ -33,7 +34,7 @@ def example(words: str) -> str:
     return found
 
 
-@pytest.mark.parametrize("bug", [True, False])
+@pytest.mark.parametrize("bug", [True, in_soak(False)])
 def test_the_test_by_hand_fails_only_with_the_bug(bug, tmp_path):
     project(tmp_path, example("def test_a_cut_off_leader"), bug=bug)
     done = run_pytest(tmp_path)
@@ -134,5 +135,5 @@ def test_the_property_test_ends_in_a_short_story_that_can_be_replayed(tmp_path):
     output = run_pytest(tmp_path).stdout
     assert "1 failed" in output and "Flaky" not in output
     assert 3 <= len(re.findall(r"^E +\d+ +\d+\.\d+ s ", output, re.MULTILINE)) <= 8, output
-    (folder,) = re.findall(r"again +harness replay (\S+)", output)
+    (folder,) = re.findall(r"(?m)^E .*again +harness replay (\S+)", output)
     assert command("replay", folder, "--trials", "3", cwd=tmp_path).returncode == 1

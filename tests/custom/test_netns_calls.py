@@ -15,9 +15,9 @@ from harness.runs.search.shrink import first_failure, signature_of
 from harness.runs.search.shrinking import shrink
 from harness.store import load_run
 from tests.cli.commands import need
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.netns
-SLOW = [pytest.param(action, marks=pytest.mark.soak) for action in ("kill-after", "hold")]
 
 SERVER = """
 import json, sys
@@ -92,7 +92,7 @@ def run(folder, action):
     }
 
 
-@pytest.mark.parametrize("action", ["kill-before", "lose", *SLOW])
+@pytest.mark.parametrize("action", ["lose", *map(in_soak, ("kill-before", "kill-after", "hold"))])
 def test_only_a_kill_before_a_call_keeps_it_from_taking_effect(tmp_path, action):
     assert run(tmp_path, action)[1] == {action != "kill-before"}
 

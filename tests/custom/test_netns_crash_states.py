@@ -17,12 +17,13 @@ from harness.core.values import thaw
 from harness.core.verdict import ExitCode
 from harness.runs.crashes import cases, description, runner
 from harness.runs.crashes.lives import SLOW_SYNC_NS
-from harness.runs.crashes.timeline import READ, START, STOP, WRITE
+from harness.runs.crashes.timeline import BESIDE, READ, START, STOP, WRITE
 from harness.runs.execute import run_quietly
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.store import load_run
+from tests.marks import in_soak
 from tests.ordinary_user import as_ordinary_user
 
 pytestmark = pytest.mark.netns
@@ -98,6 +99,28 @@ def load(self, load=Store.load):
 
 Store.add, Store.compact, Store.load = add_alone, compact, load
 """
+OVERTAKEN = """
+import threading
+
+WRITTEN, add, BEFORE = threading.Event(), Store.add, []
+
+def add_and_tell(self, key, element):
+    BEFORE.append(self.load())
+    add(self, key, element)
+    if len(BEFORE) == 2:
+        WRITTEN.set()
+
+def compact(self):
+    if (mark := pathlib.Path(OUTSIDE, "compacted")).exists():
+        return
+    mark.touch()
+    assert WRITTEN.wait(20), "no write came during the action"
+    if DEFECT == "old copy":
+        (self.folder / "sets").write_text(json.dumps(BEFORE[1]))
+
+Store.add, Store.compact = add_and_tell, compact
+"""
+"""The first action lasts until the second write has ended, and may then undo this write."""
 EMPTYING = """
 class Store:
     value_type = str
@@ -225,7 +248,8 @@ def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("defect", "found"), [("none", False), ("keeps its copy", True), ("allows one mark", True)]
+    ("defect", "found"),
+    [in_soak("none", False), in_soak("keeps its copy", True), ("allows one mark", True)],
 )
 def test_an_interrupted_action_is_repeated_and_interrupted_again(
     search, monkeypatch, defect, found
@@ -236,7 +260,19 @@ def test_an_interrupted_action_is_repeated_and_interrupted_again(
     monkeypatch.setattr("harness.runs.crashes.lives.BESIDE_WRITES", 0)
     record = search(defect, settled=True)
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
-    assert any(cause.startswith("a kill during compact()") for cause in causes(record)) == found
+    assert all(cause.startswith("a kill during compact()") for cause in causes(record))
+
+
+@pytest.mark.parametrize(("defect", "found"), [("none", []), ("old copy", ["lost element"])])
+def test_writes_beside_an_action_show_its_race(search, monkeypatch, defect, found):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + OVERTAKEN)
+    monkeypatch.setattr("harness.runs.crashes.lives.BESIDE_THREADS", 1)
+    monkeypatch.setattr("harness.runs.crashes.lives.BESIDE_WRITES", 1)
+    lives = [(WRITE, f"{BESIDE}compact()", READ, STOP), (START, READ)]
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: lives)
+    record = search(defect, settled=True)
+    assert [cause.partition(" after")[0] for cause in causes(record)] == found
+    assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
 
 
 def test_an_ignored_short_write_is_found(search):
@@ -256,12 +292,14 @@ def test_a_missing_sync_is_one_finding(search, defect, cause):
     assert causes(search(defect)) == [cause]
 
 
+@pytest.mark.soak
 def test_a_correct_log_survives_all_states(search):
     record = search("none", workload="log")
     assert not causes(record)
     assert figures(record)["tried"] == figures(record)["states"] > 0
 
 
+@pytest.mark.soak
 def test_an_ordinary_user_searches_on_two_cores(tmp_path):
     """Each core has its own recording of the same length. So two list more states than one."""
     tmp_path.chmod(0o777)
@@ -273,6 +311,7 @@ def test_an_ordinary_user_searches_on_two_cores(tmp_path):
     assert two["tried"] == two["states"] > one["states"] > 0
 
 
+@pytest.mark.soak
 def test_only_a_suite_gives_up_the_search_of_a_slow_server(search, tmp_path, monkeypatch):
     monkeypatch.setattr("harness.runs.crashes.search.FEWEST_STARTS", 10**9)
     assert figures(search("in place", settled=True))["tried"]
@@ -321,6 +360,7 @@ def test_a_failed_sync_states_that_its_pages_are_dropped(search, monkeypatch):
     assert dropping == ["a failed sync of new"]
 
 
+@pytest.mark.soak
 def test_an_overdue_search_blames_no_needless_error(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + NEEDING_A_SHUTDOWN)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
@@ -356,6 +396,7 @@ def test_all_emptied_files_are_named():
     assert description._emptied(archive.getvalue(), changes) == ("LOG", "MANIFEST")
 
 
+@pytest.mark.soak
 def test_an_emptied_value_is_called_empty(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + EMPTYING)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])

@@ -20,6 +20,7 @@ from harness.core.operations import Outcome
 from harness.store.load import load_run
 from tests.cli.commands import need
 from tests.load import overload_ignored
+from tests.marks import in_soak
 
 pytestmark = pytest.mark.netns
 
@@ -77,7 +78,8 @@ class Client:
 
 
 @pytest.mark.parametrize(
-    ("durable", "promise"), [(True, "linearizable"), (False, "linearizable"), (False, "sequential")]
+    ("durable", "promise"),
+    [in_soak(True, "linearizable"), (False, "linearizable"), in_soak(False, "sequential")],
 )
 def test_every_key_is_read_although_followers_refuse(
     tmp_path: Path, promise: str, *, durable: bool

@@ -3,20 +3,27 @@
 import shutil
 import socket
 import subprocess
+from functools import partial
 from typing import Any
 
 import pytest
 
 import harness
+from harness.core.operations import Outcome
 from harness.core.outcome import RunOutcome
 from harness.core.points import STEPS
 from harness.core.threads import PLACES, holds_of
 from harness.runs.search.shrink import first_failure, signature_of
 from harness.runs.search.shrinking import shrink
 from harness.store import load_run
-from tests.cli.commands import attempts, need
 from tests.cli.commands import harness as run_command
+from tests.cli.commands import need
 from tests.conftest import unavailable
+from tests.load import (
+    are_conclusive,
+    first_fault_until,
+)
+from tests.rates import at_rate
 
 pytestmark = pytest.mark.netns
 
@@ -83,33 +90,32 @@ def server(tmp_path_factory):
     return f"{folder}/counter {{data}}"
 
 
-def run(command, nemesis, folder, wanted):
-    """The first conclusive run. A wanted violation must follow a hold, and not come by chance."""
-    for seed in attempts(range(1, 9), "the run was inconclusive, or no hold led to a loss"):
-        result = harness.run(
-            server=command,
-            client=Counter,
-            nodes=1,
-            workload="counter",
-            nemesis=nemesis,
-            time_limit=8,
-            operation_timeout=30,
-            seed=seed,
-            out=folder,
-        )
-        assert result.folder
-        record = load_run(result.folder)
-        if wanted is RunOutcome.BROKEN:
-            if record.ending.cause and record.ending.cause.evidence:
-                break
-        elif record.ending.outcome in (wanted, RunOutcome.BROKEN):
-            break
-    assert record.ending.outcome is wanted, record.ending.sentence
-    return record
+def run(command, nemesis, folder, seed=1):
+    result = harness.run(
+        server=command,
+        client=Counter,
+        nodes=1,
+        workload="counter",
+        nemesis=nemesis,
+        time_limit=8,
+        operation_timeout=30,
+        seed=seed,
+        out=folder,
+    )
+    assert result.folder
+    return load_run(result.folder)
 
 
+def blames_a_hold(record):
+    """The race may also show without a hold."""
+    return bool(record.ending.cause and record.ending.cause.evidence)
+
+
+@pytest.mark.soak
 def test_a_race_is_found_and_shrink_aims_at_the_functions_of_its_holds(server, tmp_path):
-    record = run(f"{server} races", "pause:threads", tmp_path, RunOutcome.BROKEN)
+    once = partial(run, f"{server} races", "pause:threads", tmp_path)
+    record = at_rate(2, 6, once, blames_a_hold)
+    assert record.ending.outcome is RunOutcome.BROKEN
     assert "had a thread held at `" in record.ending.cause.words
     [fault] = record.faults
     assert fault.healed.holds
@@ -130,12 +136,23 @@ def test_a_race_is_found_and_shrink_aims_at_the_functions_of_its_holds(server, t
 
 
 def test_the_same_server_with_a_lock_passes(server, tmp_path):
-    record = run(server, "pause:threads", tmp_path, RunOutcome.PASSED)
+    with first_fault_until(are_conclusive):
+        record = run(server, "pause:threads", tmp_path)
+    assert record.ending.outcome is RunOutcome.PASSED, record.ending.sentence
     assert " functions." in record.ending.sentence
+    [fault] = record.faults
+    assert fault.took_effect.holds and fault.healed.holds
+    assert all(fault.asked_ns <= hold.end_ns for hold in holds_of(fault))
 
 
 def test_a_durable_server_survives_crashes_at_functions(server, tmp_path):
-    [fault] = run(server, "crash:function", tmp_path, RunOutcome.PASSED).faults
+    def show_a_crash(calls):
+        return are_conclusive(calls) and any(call.outcome is not Outcome.OK for call in calls)
+
+    with first_fault_until(show_a_crash):
+        record = run(server, "crash:function", tmp_path)
+    assert record.ending.outcome is RunOutcome.PASSED, record.ending.sentence
+    [fault] = record.faults
     assert fault.took_effect.holds and fault.healed.holds
     assert fault.took_effect.figures[STEPS]
 

@@ -135,6 +135,7 @@ def test_each_check_has_a_description() -> None:
     assert not [name for name, it in CHECKERS.items() if not getattr(it, "description", "")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["names", "linear-names"])
 def test_only_the_faulty_system_is_reported(folder: Path, workload: str) -> None:
     for bug, code in (((), 0), (STALE, 1)):

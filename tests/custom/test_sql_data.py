@@ -111,6 +111,7 @@ def large_load(kind) -> list[Any]:
     return calls + [call for _, call in workload.final()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [ListAppend, RwRegister, ClosedPredicate])
 def test_a_large_load_agrees_with_a_dict_and_passes(kind, tmp_path):
     calls, rows = large_load(kind), dict[int, Any]()

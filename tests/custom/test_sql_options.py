@@ -169,6 +169,7 @@ def test_a_missing_driver_names_the_command_that_installs_it(monkeypatch):
         plan_of(sql=POSTGRESQL)
 
 
+@pytest.mark.slow
 def test_no_driver_is_imported_before_a_connection():
     program = "import sys, harness.cli.check, harness.cli.run; print(*sys.modules)"
     output = subprocess.check_output([sys.executable, "-c", program], text=True)

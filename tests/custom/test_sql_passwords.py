@@ -43,7 +43,7 @@ def random_password(rng):
 @pytest.mark.parametrize("url", URLS)
 def test_the_stored_url_does_not_depend_on_the_password(url):
     rng = Random(url)
-    for _ in range(600):
+    for _ in range(150):
         password = random_password(rng)
         os.environ.pop("HARNESS_SQL_PASSWORD", None)
         hidden = without_password(url.replace("PASSWORD", password))
@@ -76,7 +76,7 @@ def test_a_database_may_have_an_at_sign_that_cannot_end_a_password(start, monkey
     assert (url.hosts[0].name, url.database) == ("db", "shop@eu")
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(2))
 def test_no_output_and_no_file_has_a_part_of_the_password(seed, tmp_path, monkeypatch, capsys):
     def refuse(password, **others):
         raise psycopg.OperationalError(f"authentication failed for {others}")

@@ -7,7 +7,7 @@ import ssl
 from unittest.mock import Mock, patch
 
 import pytest
-from hypothesis import given, seed, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
@@ -44,8 +44,6 @@ KEYWORDS = {
 }
 
 
-@seed(1)
-@settings(max_examples=150, deadline=None)
 @given(st.fixed_dictionaries({"password": TEXTS.map("hunter{}".format)}, optional=KEYWORDS))
 def test_keywords_mean_what_they_mean_to_libpq(values):
     text = make_conninfo(**values)

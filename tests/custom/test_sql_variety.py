@@ -9,7 +9,7 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from hypothesis import given, seed, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.errors import UsageError
@@ -46,6 +46,7 @@ def test_all_forms_have_the_same_meaning(model, dataset, tmp_path):
         assert len([*user.execute("SELECT * FROM sqlite_master WHERE type = 'table'")]) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["duckdb", "turso"])
 def test_databases_without_a_server(name, tmp_path):
     level = DIALECTS[name].default_level
@@ -204,8 +205,6 @@ def test_what_cannot_work_is_refused(tmp_path):
         get_ready(Server(answers={"SELECT version": Exception("no such function: version")}))
 
 
-@seed(1)
-@settings(max_examples=20, deadline=None)
 @given(st.sampled_from([ListAppend, RwRegister]), st.integers(2, 5), st.integers())
 def test_short_keys_keep_the_rules_of_their_workload(kind, length, number):
     workload = kind(Random(number), WorkloadOptions(("n1",), 1, txn_length=length, short_keys=True))

@@ -129,6 +129,7 @@ def test_a_url_is_enough_for_a_verdict():
     assert "kept strict serializable" in result.story
 
 
+@pytest.mark.slow
 def test_the_example_of_a_class_passes_on_the_data_of_an_earlier_run():
     with closing(sqlite3.connect("lists.db")) as db:
         db.execute("CREATE TABLE lists (key INTEGER PRIMARY KEY, items TEXT)")
@@ -138,6 +139,7 @@ def test_the_example_of_a_class_passes_on_the_data_of_an_earlier_run():
     assert result.passed, result.story
 
 
+@pytest.mark.slow
 def test_an_impossible_answer_is_a_violation():
     class Corrupts:
         def __init__(self, node):

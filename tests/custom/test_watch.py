@@ -193,6 +193,7 @@ def test_answers_without_events_decide_nothing(call: Call, answer: Any) -> None:
     assert result.verdict is Verdict.UNKNOWN
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("f", "lost"), [("watch", 0.1), ("listen", 0)])
 def test_a_file_is_checked(f: str, lost: float, tmp_path: Path) -> None:
     assert measure(tmp_path / "history.jsonl", 200, f, 10, lost)[0] == bool(lost)

@@ -8,7 +8,7 @@ from itertools import combinations, product
 from random import Random
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.logs.check import LogCheck
@@ -104,7 +104,6 @@ def compare(rng: Random) -> Verdict:
     return result.verdict
 
 
-@settings(max_examples=20, derandomize=True, deadline=None)
 @given(st.integers(0, 10**9))
 def test_there_is_a_violation_exactly_if_no_log_explains_the_history(seed: int) -> None:
     rng = Random(seed)

@@ -7,14 +7,17 @@ from pathlib import Path
 import pytest
 
 from harness.store import load_evidence
-from tests.cli.commands import conclusive, harness, harness_process, last_json, need
+from tests.cli.commands import harness, last_json, need
+from tests.load import (
+    load_until_written,
+)
+from tests.marks import in_soak
 from tests.packages import need_file
 from tests.systems.examples import run
 
 BROKER = Path(__file__).with_name("broker.py")
 CLASS, PROGRAM = f"{BROKER}:Client", f"python3 {BROKER} call {{address:8000}}"
 SHORT = ("--nodes", "1", "--nemesis", "none", "--concurrency", "2", "--seed", "1")
-SOAK = pytest.mark.soak
 
 pytestmark = pytest.mark.slow
 
@@ -24,26 +27,26 @@ pytestmark = pytest.mark.slow
     ("client", "bug"),
     [
         (PROGRAM, ""),
-        pytest.param(CLASS, "retries", marks=SOAK),
-        pytest.param(PROGRAM, "retries", marks=SOAK),
-        pytest.param(CLASS, "", marks=SOAK),
+        in_soak(CLASS, "retries"),
+        in_soak(PROGRAM, "retries"),
+        in_soak(CLASS, ""),
     ],
     ids=["program", "class-faulty", "program-faulty", "class"],
 )
 def test_servers_in_netns(client: str, bug: str, tmp_path: Path) -> None:
     need("netns")
-    done = conclusive(
-        harness_process,
-        *("run", "--workload", "log", "--client", client, "--runtime", "netns", *SHORT),
-        *("--server", f"python3 {BROKER} serve {bug}", "--time-limit", "3"),
-        *("--operation-timeout", "30", "--ready-timeout", "90"),
-        cwd=tmp_path,
-    )
+    with load_until_written(100):
+        done = harness(
+            *("run", "--workload", "log", "--client", client, "--runtime", "netns", *SHORT),
+            *("--server", f"python3 {BROKER} serve {bug}", "--time-limit", "3"),
+            *("--operation-timeout", "30", "--ready-timeout", "90"),
+            cwd=tmp_path,
+        )
     assert done.returncode == int(bool(bug)), done.stdout + done.stderr
     assert harness("check", "runs/latest", cwd=tmp_path).returncode == done.returncode
 
 
-@pytest.mark.parametrize("bug", ["", pytest.param("drops", marks=SOAK)])
+@pytest.mark.parametrize("bug", ["", in_soak("drops")])
 @pytest.mark.parametrize("workload", ["kafka", "txn-list-append", "txn-rw-register"])
 def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
     done = harness(
@@ -57,7 +60,7 @@ def test_maelstrom(workload: str, bug: str, tmp_path: Path) -> None:
     assert result["verdict"] == ("invalid" if bug else "valid"), done.stdout
 
 
-@SOAK
+@pytest.mark.soak
 @pytest.mark.netns
 @pytest.mark.parametrize(
     ("example", "server", "nemesis"),

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.logs.check import LogCheck
@@ -31,6 +31,7 @@ from harness.target.adapters.custom.log_client import LogClient
 from harness.target.adapters.custom.user_client import UserClient
 from harness.workloads.log import Log
 from tests.logs.broker import Broker
+from tests.properties import FEW_EXAMPLES
 from tests.unit.check.make import fault, operation, record
 
 NODES = ("n1", "n2")
@@ -125,7 +126,7 @@ def check(recorded: History, *faults: Any, promised_s: float | None = 30) -> Che
     return LogCheck().check(evidence, Limits())
 
 
-@settings(max_examples=10, derandomize=True, deadline=None)
+@FEW_EXAMPLES
 @given(st.integers(0, 10**6), st.sampled_from([0, 0.03]), st.sampled_from([0, 25]))
 def test_a_correct_broker_passes(seed: int, loss: float, lag_s: float) -> None:
     result = check(history(Broker(), seed, loss=loss, lag_s=lag_s))

@@ -11,10 +11,15 @@ import pytest
 
 from harness.target.adapters import maelstrom
 from tests.audit import TOKEN, processes
-from tests.cli.commands import conclusive, harness, last_json, start, until
+from tests.cli.commands import harness, last_json, start, until
 from tests.conftest import unavailable
 from tests.doc_pages import blocks
-from tests.load import load_until
+from tests.load import (
+    are_conclusive,
+    first_fault_until,
+    load_until,
+    overload_ignored,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -30,9 +35,8 @@ def run(
     folder: Path, node: str, workload: str, nemesis: str, seconds: int, *more: str
 ) -> tuple[str, str]:
     """Runs the harness with a node program. Returns the verdict and the printed text."""
-    with load_until(lambda calls: len(calls) >= 100):
-        done = conclusive(
-            harness,
+    with load_until(lambda calls: len(calls) >= 100), first_fault_until(are_conclusive):
+        done = harness(
             *("run", "--maelstrom", node, "--workload", workload, "--nemesis", nemesis),
             *("--time-limit", str(seconds), "--seed", "1", "--json", *more),
             cwd=folder,
@@ -57,15 +61,21 @@ def test_a_broadcast_without_retries_loses_messages(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(maelstrom, "SETTLE_S", 0.5)
-    verdict, output = run(tmp_path, f"{BROADCAST} once", "broadcast", "partition", 5)
+    with overload_ignored():
+        verdict, output = run(tmp_path, f"{BROADCAST} once", "broadcast", "partition", 5)
     assert verdict == "invalid", output
     assert "acknowledged additions are missing at some nodes" in output
 
 
-def test_a_store_is_as_consistent_as_its_service(tmp_path: Path) -> None:
+def test_a_store_on_a_linearizable_service_passes(tmp_path: Path) -> None:
     need_node_js()
-    verdict, output = run(tmp_path, f"{LIN_KV} lin-kv", "lin-kv", "kill,pause,slow", 6)
+    verdict, output = run(tmp_path, f"{LIN_KV} lin-kv", "lin-kv", "kill:one,pause:one,slow", 6)
     assert verdict == "valid", output
+
+
+@pytest.mark.soak  # The service decides at random which reads are stale.
+def test_a_store_on_a_weak_service_is_not_linearizable(tmp_path: Path) -> None:
+    need_node_js()
     verdict, output = run(tmp_path, f"{LIN_KV} lww-kv", "lin-kv", "none", 3)
     assert verdict == "invalid", output
 

@@ -14,7 +14,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 import harness
@@ -128,7 +128,6 @@ def history(rng: Random) -> list[Operation]:
     return [replace(it, index=n) for n, it in enumerate(sorted(calls, key=lambda it: it.start), 1)]
 
 
-@settings(max_examples=300, derandomize=True, deadline=None)
 @given(st.integers(0, 10**9).map(Random).map(history))
 def test_the_checks_agree_with_the_oracle(calls: list[Operation]) -> None:
     result = checked(ModelCheck, SET_UP, *calls)
@@ -197,7 +196,6 @@ def test_results_of_drivers_become_plain_data() -> None:
     assert recorded(result) == freeze([[9, 10], 2, 0.5, "007", "2020-01-02", {"1": "nan"}])
 
 
-@settings(max_examples=30, derandomize=True, deadline=None)
 @given(st.integers(0, 10**9).map(Random), st.integers(1, 12))
 def test_a_key_is_used_only_after_its_set_up_and_read_in_the_end(rng: Random, threads: int) -> None:
     workload = workload_of(APP)(rng, WorkloadOptions(("n1",), threads))

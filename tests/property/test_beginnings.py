@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import chain, combinations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model, verify_witness
@@ -131,7 +131,6 @@ def difference(
     CASES,
     ids=[f"{place}-{case[0]}" for place, case in enumerate(CASES)],
 )
-@settings(max_examples=60)
 @given(rng=st.randoms(use_true_random=False))
 def test_a_possible_initial_state_is_found(
     name: str,

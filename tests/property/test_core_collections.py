@@ -15,9 +15,9 @@ from harness.checker import parse_model, verify_witness
 from harness.checker.objects import judge_all
 from harness.checker.search.engines import present
 from harness.checker.search.limits import Budget
-from harness.checker.search.native import MISSING
 from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Limits
+from tests.toolchain import needs_core
 
 THINGS: dict[str, tuple[str, Callable[[], clients.Thing]]] = {
     "short fifo": ("fifo-queue", partial(Queue, 0)),
@@ -60,7 +60,7 @@ def is_linearizable(history: History, name: str, other_engine: str = "python") -
     return len(orders) == len(ours)
 
 
-@pytest.mark.skipif(MISSING is not None, reason="needs the compiled core")
+@needs_core
 @pytest.mark.parametrize("thing", THINGS)
 def test_the_core_agrees_with_python(thing: str) -> None:
     name, make = THINGS[thing]

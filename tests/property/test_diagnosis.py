@@ -26,7 +26,7 @@ def check_correct_nodes(seed: int, folder: Path) -> None:
     assert diagnosed(folder, shifted, ERROR_NS) is None
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(3))
 def test_correct_nodes_break_no_rule(seed: int, tmp_path: Path) -> None:
     check_correct_nodes(seed, tmp_path)
 

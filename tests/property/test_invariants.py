@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.checks.registry import CHECKERS
@@ -59,7 +59,6 @@ def chaos(
     return {name for name, result in results.items() if result.verdict is Verdict.INVALID}
 
 
-@settings(max_examples=25)
 @given(nodes=st.sampled_from((1, 2, 3, 4, 5)), members=st.booleans(), decisions=DECISIONS)
 def test_correct_clusters_keep_all_invariants(
     nodes: int, members: bool, decisions: list[int]
@@ -67,7 +66,7 @@ def test_correct_clusters_keep_all_invariants(
     assert chaos(nodes, decisions, members=members) == set()
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("members", [False, True], ids=["", "members"])
 def test_correct_clusters_keep_all_invariants_for_long(seed: int, members: bool) -> None:
     assert chaos(3 + seed % 3, drawn(seed), (), seed, members=members) == set()

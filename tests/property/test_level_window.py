@@ -14,8 +14,9 @@ from harness.checker.objects import judge
 from harness.checker.search.limits import Budget, LimitReached
 from harness.core.protocols import Limits
 from tests.fuzz_checker import SUBJECTS, random_history
+from tests.toolchain import need_native
 
-pytest.importorskip("quorum_harness_native")
+need_native()
 
 REGISTERS = [it for name, it in SUBJECTS.items() if name == "kv" or "register" in name[:12]]
 

@@ -6,7 +6,7 @@ import random
 from dataclasses import replace
 
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from harness.checker import check, parse_model
@@ -25,7 +25,7 @@ from tests.fuzz_checker import (
     successors,
     undeclared,
 )
-from tests.properties import ONLY_VIOLATIONS
+from tests.properties import FEW_EXAMPLES, ONLY_VIOLATIONS
 
 pytestmark = pytest.mark.slow
 
@@ -36,7 +36,6 @@ randoms = st.randoms(use_true_random=False)
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(max_examples=30)
 @given(rng=randoms)
 def test_every_engine_agrees_with_the_exhaustive_search(
     subject: CallGenerator, rng: random.Random
@@ -46,7 +45,7 @@ def test_every_engine_agrees_with_the_exhaustive_search(
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(max_examples=15)
+@FEW_EXAMPLES
 @given(rng=randoms)
 def test_verdicts_do_not_depend_on_declarations(subject: CallGenerator, rng: random.Random) -> None:
     history = arbitrary(rng, subject, 7)
@@ -54,7 +53,6 @@ def test_verdicts_do_not_depend_on_declarations(subject: CallGenerator, rng: ran
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(max_examples=20)
 @given(rng=randoms)
 def test_declared_shapes_agree_with_step(subject: CallGenerator, rng: random.Random) -> None:
     model = parse_model(subject.model)
@@ -117,7 +115,7 @@ def test_declared_total_operations_commute(name: str, rng: random.Random) -> Non
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(ONLY_VIOLATIONS, max_examples=4)
+@ONLY_VIOLATIONS
 @given(rng=randoms)
 def test_the_culprit_is_the_first_operation_that_cannot_return(
     subject: CallGenerator, rng: random.Random

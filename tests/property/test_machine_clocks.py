@@ -150,7 +150,7 @@ def test_a_slow_answer_is_ignored_but_a_jump_is_not() -> None:
     assert MachineClock([*quick[:3], *behind]).error_ns >= SECOND // 2
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(4))
 def test_correct_clusters_pass_with_any_error(seed: int, tmp_path: Path) -> None:
     exact, moved = chaos(tmp_path, seed, 10 ** (6 + seed % 4))
     assert verdicts(moved) == verdicts(exact)

@@ -308,6 +308,7 @@ MUTATIONS = [
 ]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[item.condition for item in MUTATIONS])
 def test_a_broken_condition_is_noticed(mutation: Mutation) -> None:
     assert mutation.module.__file__ is not None

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import cast
 
-from hypothesis import assume, given, settings
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from harness.core.cluster import Cluster
@@ -108,7 +108,6 @@ def planned(chosen: list[str], count: int, seed: int, load_s: int) -> tuple[Faul
 NEMESES = st.lists(st.sampled_from(sorted(families())), min_size=1, max_size=6, unique=True)
 
 
-@settings(max_examples=25)
 @given(NEMESES, NODES, SEEDS)
 def test_every_planned_fault_takes_effect_and_is_undone(
     chosen: list[str], count: int, seed: int
@@ -128,7 +127,6 @@ def test_every_planned_fault_takes_effect_and_is_undone(
     assert cluster.is_whole()
 
 
-@settings(max_examples=40)
 @given(NEMESES, NODES, SEEDS, st.integers(0, 30_000))
 def test_a_cancelled_run_undoes_all_faults(
     chosen: list[str], count: int, seed: int, stop_ms: int
@@ -169,7 +167,6 @@ def overlapping_faults(draw: st.DrawFn) -> tuple[FaultStep, ...]:
     return tuple(steps)
 
 
-@settings(max_examples=60)
 @given(overlapping_faults(), st.none() | st.integers(0, 6_000))
 def test_overlapping_faults_are_undone(
     schedule: tuple[FaultStep, ...], stop_ms: int | None

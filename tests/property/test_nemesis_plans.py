@@ -221,6 +221,7 @@ def everything() -> Any:
     return found
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_plan_under_any_hash_seed() -> None:
     outputs = set()
     for hash_seed in ("0", "4242"):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker import parse_model
@@ -107,7 +107,6 @@ def returns(event: Event) -> bool:
 
 
 @pytest.mark.parametrize("subject", ALL, ids=NAMES)
-@settings(max_examples=25)
 @given(rng=randoms)
 def test_after_every_event_the_result_is_that_of_the_full_check(
     subject: CallGenerator, rng: random.Random

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from random import Random
 
+import pytest
 from hypothesis import Phase, given, note, seed, settings
 from hypothesis import strategies as st
 
@@ -114,6 +115,7 @@ def test_options_of_run(tmp_path: Path) -> None:
     assert_no_internal_error(run_arguments, CASES, tmp_path)
 
 
+@pytest.mark.slow
 def test_options_of_check(tmp_path: Path) -> None:
     store_run(tmp_path, "--workload register")
     store_run(tmp_path, "--workload list-append --bug reads-unchecked")

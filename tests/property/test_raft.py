@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.target.events import Configured
@@ -22,7 +22,6 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 
 
-@settings(max_examples=25)
 @given(nodes=st.sampled_from((1, 2, 3, 4, 5)), members=st.booleans(), decisions=DECISIONS)
 def test_random_events_without_a_bug(nodes: int, members: bool, decisions: list[int]) -> None:
     chaos = Chaos(nodes, members=members)
@@ -70,6 +69,7 @@ def test_old_identity_is_found() -> None:
     assert first_breach("old-identity", range(22, 80), members=True) in ("I3", "I4", "LIN", "LV")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "expected", "first"),
     [

@@ -7,7 +7,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.checks.watches import WatchCheck
@@ -15,6 +15,7 @@ from harness.core.operations import Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Verdict
 from harness.reports.sequence import lines
+from tests.marks import in_soak
 from tests.watch_oracle import listener_is_legal, watches_are_legal
 
 
@@ -71,7 +72,6 @@ def compare(seed: int, f: str, deletes: float, overlap: int) -> tuple[bool, bool
 
 @pytest.mark.parametrize("f", ["watch", "listen"])
 @pytest.mark.parametrize(("deletes", "overlap"), [(0, 3), (0.4, 0), (0.4, 3)])
-@settings(max_examples=200, derandomize=True, deadline=None)
 @given(seed=st.integers(0, 2**32))
 def test_the_check_agrees_with_the_oracle(f: str, deletes: float, overlap: int, seed: int) -> None:
     found, wrong = compare(seed, f, deletes, overlap)
@@ -79,7 +79,7 @@ def test_the_check_agrees_with_the_oracle(f: str, deletes: float, overlap: int, 
 
 
 @pytest.mark.parametrize("f", ["watch", "listen"])
-@pytest.mark.parametrize("count", [1000, pytest.param(15_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [1000, in_soak(15_000)])
 def test_violations_with_deletes_are_found(f: str, count: int) -> None:
     verdicts = {compare(seed, f, 0.4, seed % 4) for seed in range(count)}
     assert verdicts == {(False, False), (True, True)}

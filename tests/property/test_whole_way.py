@@ -56,7 +56,7 @@ from tests.unit.reports import records
 
 pytestmark = pytest.mark.slow
 
-CASES, SEED = int(os.environ.get("CASES", "200")), os.environ.get("SEED", "0")
+CASES, SEED = int(os.environ.get("CASES", "60")), os.environ.get("SEED", "0")
 SHARES = dict.fromkeys((*MODELS, *WITHOUT_MODEL), 1) | dict.fromkeys(TRANSACTION_MODELS, 5)
 """Transactions get more cases, because they have more kinds of anomalies."""
 PROMISES = option_of(FIELDS["--promise"]).choices

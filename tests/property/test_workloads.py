@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checker.checks.registry import CHECKERS
@@ -34,6 +34,7 @@ from harness.workloads.queue import Queue
 from harness.workloads.register import Register
 from harness.workloads.set import GrowSet
 from harness.workloads.unique_ids import UniqueIds
+from tests.properties import FEW_EXAMPLES
 from tests.property.store import Store
 
 pytestmark = pytest.mark.slow
@@ -103,7 +104,7 @@ def test_values_are_unique_within_a_key(
 
 # UniqueIds has only one key.
 @pytest.mark.parametrize("make", [make for make in WORKLOADS if make not in (UniqueIds, Queue)])
-@settings(max_examples=15)
+@FEW_EXAMPLES
 @given(seed=SEEDS, threads=THREADS)
 def test_keys_are_short_lived_and_shared_by_few_threads(
     make: Make, seed: int, threads: int
@@ -205,7 +206,7 @@ def test_increments_are_positive() -> None:
 
 
 @pytest.mark.parametrize("make", WITH_READS)
-@settings(max_examples=15)
+@FEW_EXAMPLES
 @given(seed=SEEDS, threads=THREADS)
 def test_final_reads_cover_all_keys_and_read_recent_ones_from_every_node(
     make: Make, seed: int, threads: int

@@ -12,6 +12,7 @@ import pytest
 
 from harness.core.verdict import ExitCode
 from tests.cli.commands import harness_process, start, until
+from tests.marks import in_soak
 from tests.remote import hosts
 from tests.remote.conftest import Lab
 from tests.remote.hosts import HOSTS, RUN, STORE, assert_passed, faults_of, on_each, output, refusal
@@ -144,8 +145,8 @@ def test_a_user_without_sudo_can_only_send_requests(tmp_path: Path) -> None:
     [
         ("--hosts n1 --unit ssh", "includes init or the harness's own connection"),
         ("--hosts n1 --unit nothing", "n1: there is no unit nothing"),
-        pytest.param("--hosts n1,n9 --unit store", "the agent on n9", marks=pytest.mark.soak),
-        pytest.param("--hosts n1 --unit dbus.socket", "not a service", marks=pytest.mark.soak),
+        in_soak("--hosts n1,n9 --unit store", "the agent on n9"),
+        in_soak("--hosts n1 --unit dbus.socket", "not a service"),
     ],
 )
 def test_a_wrong_name_is_refused(tmp_path: Path, options: str, words: str) -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from harness.core.verdict import ExitCode
 from tests.cli.commands import harness_process
+from tests.marks import in_soak
 from tests.remote import hosts
 from tests.remote.conftest import Lab
 
@@ -93,9 +94,9 @@ def partition(cwd: Path) -> subprocess.CompletedProcess[str]:
     "peers",
     [
         "hub:3001 hub:3002 hub:3003",
-        pytest.param("hub:4001 hub:4002 hub:4003", marks=pytest.mark.soak),
-        pytest.param("n1:2380 hub:3002 hub:3003", marks=pytest.mark.soak),
-        pytest.param("n1:2380 n2:2380 hub:4003", marks=pytest.mark.soak),
+        in_soak("hub:4001 hub:4002 hub:4003"),
+        in_soak("n1:2380 hub:3002 hub:3003"),
+        in_soak("n1:2380 n2:2380 hub:4003"),
     ],
 )
 def test_a_cut_that_the_servers_bypass_is_not_proven(lab: Lab, tmp_path: Path, peers: str) -> None:

@@ -18,7 +18,9 @@ import pytest
 
 from tests import services
 from tests.cli import commands
-from tests.cli.commands import attempts, first_conclusive, until
+from tests.cli.commands import until
+from tests.marks import in_soak
+from tests.rates import at_rate, first_conclusive, reports
 from tests.remote.conftest import Lab
 
 pytestmark = [pytest.mark.remote, pytest.mark.usefixtures("kubernetes_lab")]
@@ -201,11 +203,11 @@ def test_a_bug_that_needs_a_partition_is_found(namespace: Namespace) -> None:
     client = "--client", f"{services.HERE}/clients.py:JobQueue", "--workload", "job-queue"
     server = "--server", "python3 job_queue.py {address} {peers:7000} /data --bug"
     options = *server, *IMAGE, "--containers", "db", "--nemesis", "partition:leader,pause,kill"
-    for seed in attempts(range(1, 4), "the run found no violation"):
-        code, output = namespace.run(*options, "--seed", str(seed), client=client)
-        if code not in (0, 4):
-            break
-    assert code == 1, output
+
+    def once(seed: int) -> tuple[int, str]:
+        return namespace.run(*options, "--seed", str(seed), client=client)
+
+    at_rate(1, 3, once, reports("BROKEN"))
 
 
 @pytest.mark.soak
@@ -246,7 +248,7 @@ with harness.cluster(kubernetes="shop", namespace=sys.argv[1], client=sys.argv[2
 
 @pytest.mark.parametrize(
     ("loss", "firewall"),
-    [("kill", "nft"), pytest.param("cable", "iptables", marks=pytest.mark.soak)],
+    [("kill", "nft"), in_soak("cable", "iptables")],
 )
 def test_a_lost_run_leaves_no_fault_and_clean_removes_it(
     namespace: Namespace, kubernetes_lab: Lab, loss: str, firewall: str

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.killing import RAISES, Run, recorded
+from tests.marks import in_soak
 from tests.remote.conftest import Lab
 
 pytestmark = pytest.mark.remote
@@ -81,8 +82,8 @@ def test_killed_during_a_fault(start: Callable[[str], Run], ssh_lab: Lab) -> Non
 @pytest.mark.parametrize(
     ("number", "prologue"),
     [
-        pytest.param(signal.SIGINT, "", id="int", marks=pytest.mark.soak),
-        pytest.param(signal.SIGTERM, "", id="term", marks=pytest.mark.soak),
+        in_soak(signal.SIGINT, "", id="int"),
+        in_soak(signal.SIGTERM, "", id="term"),
         pytest.param(signal.SIGINT, IMPATIENT, id="int, and again while it cleans up"),
     ],
 )

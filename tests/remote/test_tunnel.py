@@ -20,8 +20,9 @@ from harness.core.plan import RunSpec
 from harness.runtime.ssh import SshRuntime
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.connections import watch_libraries
-from tests.cli.commands import ROOT, command, environment, first_conclusive, start
+from tests.cli.commands import ROOT, command, environment, start
 from tests.conformance.conftest import until
+from tests.rates import first_conclusive
 from tests.remote.conftest import Lab
 from tests.remote.statefulsets import AGENT, CLIENT, etcd, namespace
 

@@ -52,6 +52,7 @@ def test_unvisited_points_come_first_and_a_rare_order_is_not_a_rare_point():
     assert sorted(points.occurrences, key=points.rank) == order
 
 
+@pytest.mark.slow
 def test_crashes_reach_every_activity_and_the_verdict_counts_the_points(tmp_path):
     record = run(tmp_path, **OPTIONS | {"time_limit": 40})
     steps, visits = crashes(record), visits_of(record.faults)["crash point"]
@@ -84,6 +85,7 @@ def test_only_the_first_syncs_of_an_activity_are_slow():
     assert delays == [*[True] * SLOW_SYNCS, False, True, False]
 
 
+@pytest.mark.soak
 def test_a_later_run_prefers_other_points(tmp_path):
     first = {step.point for step in crashes(run(tmp_path, **OPTIONS)) if step.activity}
     later = run_quietly(replace(prepared(**OPTIONS), visits=dict.fromkeys(first, 50)), tmp_path)
@@ -91,6 +93,7 @@ def test_a_later_run_prefers_other_points(tmp_path):
     assert first and second and not first & second
 
 
+@pytest.mark.slow
 def test_a_repetition_aims_at_the_same_points(tmp_path):
     first = run(tmp_path, **OPTIONS)
     visits = {step.point: 50 for step in crashes(first)}  # Free choices would avoid them.
@@ -102,6 +105,7 @@ def test_a_repetition_aims_at_the_same_points(tmp_path):
     assert now <= before and len(now) > len(before) * 0.7
 
 
+@pytest.mark.slow
 def test_a_slow_server_serves_between_its_crashes(tmp_path, monkeypatch):
     start, tasks = SimProcesses.start, []
 

@@ -33,6 +33,8 @@ from harness.runtime.sim.host import SimHost
 from harness.target.adapters.raft import RaftTarget
 from tests.sim.steps import step
 
+pytestmark = pytest.mark.slow
+
 DEATH_S = 1.6
 RESTART = step("B1", DEATH_S + 0.05, 0.3, "restart", how="rolling-kill", who="all")
 CUT = step("P1", 1.0, 0.4, "partition", shape="one")

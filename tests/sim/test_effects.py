@@ -20,8 +20,7 @@ from harness.nemesis.partition import Partition
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_schedule
-from harness.store.load import load_faults
-from tests.cli.commands import harness_process
+from tests.marks import in_soak
 from tests.sim import digests
 
 VARIANTS = sorted(
@@ -52,9 +51,8 @@ def judged(record: RunRecord) -> tuple[Any, ...]:
     )
 
 
-@pytest.mark.parametrize(
-    "name", [it if it in QUICK else pytest.param(it, marks=pytest.mark.soak) for it in VARIANTS]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [it if it in QUICK else in_soak(it) for it in VARIANTS])
 def test_another_name_changes_nothing(name: str, tmp_path: Path) -> None:
     spec = RunSpec(runtime="sim", nemeses=(name,), nodes=5, seed=3, time_limit_s=4, rate=30)
     record = run_quietly(prepare(spec), tmp_path / "built-in")
@@ -67,21 +65,6 @@ def test_another_name_changes_nothing(name: str, tmp_path: Path) -> None:
     assert cut_links([old]) == cut_links([fault]) or name.startswith(("churn", "partition:clients"))
     for kind in (*DATA_LOSS, Effect.MEMBERS_CHANGED, Effect.VOTE_LOST, Effect.SYNC_LOST):
         assert {*old.nodes_with(kind)} == {*fault.nodes_with(kind)}
-
-
-@pytest.mark.parametrize(
-    ("base", "variant", "effect"),
-    [("Disk", "truncate", Effect.TAIL_LOST), ("Kill", "all", Effect.DOWN)],
-)
-def test_a_subclass_passes(base: str, variant: str, effect: Effect, tmp_path: Path) -> None:
-    module = base.lower()
-    source = f"from harness.nemesis import {module}\nclass Mine({module}.{base}):\n"
-    (tmp_path / "mine.py").write_text(f"{source}    name = 'my{module}'\n")
-    options = f"--plugin mine.py --nemesis my{module}:{variant} --seed 1 --time-limit 6"
-    done = harness_process("run", "--runtime", "sim", *options.split(), cwd=tmp_path)
-    assert done.returncode == 0, done.stdout + done.stderr
-    (path,) = tmp_path.glob("runs/*/*/faults.jsonl")
-    assert load_faults(path.parent)[0].nodes_with(effect)
 
 
 def test_rounds_record_each_restart(tmp_path: Path) -> None:

@@ -66,7 +66,7 @@ def test_a_follower_installs_a_snapshot(tmp_path, variant):
     assert any("snap" in point for point in figures) == (variant == "snapshot-crash")
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "nemesis"),
     [
@@ -108,7 +108,7 @@ def test_a_short_run_ends_in_time_and_names_what_it_has_not_tested(tmp_path):
     assert adequacy(in_vain(2)).reasons
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_load_ends_when_a_server_keeps_exiting(tmp_path):
     options = {"nemesis": "all,crash:power", "time_limit": 300, "recovery_timeout": 3}
     record = run(tmp_path, bug="torn-tail-refused", **options)
@@ -154,6 +154,7 @@ def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
     assert mild < shared <= mild | {"partition", "kill", "power", "pause", "clock"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nemesis", ["all", "all,disk:slow", "all,disk", "all,disk:flip"])
 def test_synced_data_is_damaged_only_on_request(nemesis):
     schedule = prepared(nemesis=nemesis, time_limit=2000).plan.schedule

@@ -57,6 +57,7 @@ def with_a_rare_state(spec, outcome=RunOutcome.PASSED):
     return summary(spec, states={("made up", "usual"): [1000]})
 
 
+@pytest.mark.soak
 def test_runs_that_reach_a_rare_state_are_varied():
     guided, blind = search(with_a_rare_state), search(summary)
     assert sum(map(is_rare, guided)) > 1.3 * sum(map(is_rare, blind))

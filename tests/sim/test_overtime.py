@@ -35,6 +35,7 @@ def run(out: Path, *steps: FaultStep, time_limit_s: float = 4, nodes: int = 3) -
     return run_quietly(replace(prepared, plan=replace(prepared.plan, schedule=steps)), out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "params"),
     [

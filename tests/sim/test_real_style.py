@@ -8,6 +8,7 @@ from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
+from tests.marks import in_soak
 
 
 def run(out, **options):
@@ -17,13 +18,14 @@ def run(out, **options):
     return run_quietly(replace(prepared, plan=plan, own_style=Style(real_time=False)), out)
 
 
-@pytest.mark.parametrize("workload", ["register", "set", "list-append"])
+@pytest.mark.parametrize("workload", [in_soak("register"), "set", in_soak("list-append")])
 def test_the_correct_raft_passes(tmp_path, workload):
     record = run(tmp_path, workload=workload, nemesis="partition,kill,pause")
     assert record.ending.word == "valid"
     assert {it.node for it in record.history.operations if it.final} == {*record.plan.nodes}
 
 
+@pytest.mark.slow
 def test_a_violation_is_found_and_repeats_exactly(tmp_path):
     stale = {"bug": "local-read-leader", "nemesis": "partition:leader"}
     first, second = (run(tmp_path / it, **stale) for it in "ab")

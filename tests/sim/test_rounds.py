@@ -82,6 +82,7 @@ EXAMPLES = [
 ]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "nemesis", "spec", "check"), EXAMPLES, ids=[it[0] for it in EXAMPLES]
 )
@@ -148,6 +149,7 @@ def confirm_rounds_of_old_terms(monkeypatch):
     monkeypatch.setattr(Raft, "step", changed)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("plant", "nemesis", "cause"),
     [

@@ -18,6 +18,7 @@ from harness.hypothesis.scenario import plan_of
 from harness.hypothesis.shrinking import shrink
 from harness.runs.plan.prepare import prepare
 from harness.store import load_run
+from tests.properties import FEW_EXAMPLES
 
 pytestmark = pytest.mark.slow
 
@@ -57,7 +58,7 @@ def test_the_first_example_hits_the_leader_while_all_nodes_get_calls():
         assert made == {(node, f) for node in plan.nodes for f in ("enqueue", "dequeue")}
 
 
-@settings(max_examples=10)
+@FEW_EXAMPLES
 @given(scenarios(faults=["partition", "kill:all", "kill"], most=5))
 def test_faults_of_one_nemesis_do_not_overlap(scenario):
     plan = plan_of(scenario, prepare(RunSpec(runtime="sim", nodes=3)))

@@ -21,6 +21,7 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.runs.judge.cause import with_cause
 from harness.runs.search.coverage import coverage
 from harness.store import load_evidence, load_run
+from tests.marks import in_soak
 from tests.unit.check.raft.diagnoses import run_of, traces
 from tests.unit.check.raft.lines import GOOD, judged
 
@@ -79,7 +80,7 @@ WRONG: list[Any] = [None, -1, 0, 1, 999, 1.5, True, "", "n9", [], {}, [[]], ["n9
 KINDS = (findings.LOST_WRITE, findings.NO_SERVICE_AT_A_NODE, findings.SERVER_CRASHED)
 
 
-@pytest.mark.parametrize("tries", [30, pytest.param(1_500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("tries", [30, in_soak(1_500)])
 def test_no_wrong_field_raises_an_error(tries: int, broken: Path, tmp_path: Path) -> None:
     rng, good, evidence = (
         random.Random(1),

@@ -38,6 +38,7 @@ async def run_in_a_loop(**options):
     return harness.run(**options)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", [harness.run, lambda **it: asyncio.run(run_in_a_loop(**it))])
 def test_a_run_undoes_its_faults_and_raises(run, tmp_path, monkeypatch):
     publish = Journal.fault

@@ -15,7 +15,7 @@ import pytest
 from tests.cli.commands import ROOT
 from tests.packages import need_file
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 ALL_REGISTERS = """
 #include <elf.h>

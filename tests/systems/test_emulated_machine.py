@@ -8,14 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.errors import EnvironmentFailure
 from harness.runs.vm.messages import TICK_NS
-from harness.runtime.vm import cache, kernel, machine
+from harness.runtime.vm import cache
 from tests.cli.commands import ROOT, harness, start
-from tests.conftest import unavailable
-from tests.packages import need_file
+from tests.packages import need_emulator
 
-pytestmark = [pytest.mark.systems, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.timeout(1200)]
 
 STORE = (
     *("run", "--runtime", "vm", "--client", "client.py", "--nodes", "2", "--seed", "1"),
@@ -27,15 +25,10 @@ SHORT = (*STORE, "--nodes", "1", "--nemesis", "none", "--rate", "50", "--time-li
 
 @pytest.fixture(scope="module")
 def own_cache(tmp_path_factory):
-    need_file(machine.QEMU, "qemu-system-x86")
-    need_file("/sbin/modprobe", "kmod")
     folder = tmp_path_factory.mktemp("cache")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(folder))
-        try:
-            kernel.get_kernel()
-        except EnvironmentFailure as error:
-            unavailable(str(error))
+        need_emulator()
         yield
     shutil.rmtree(folder)
 
@@ -70,7 +63,6 @@ def test_a_run_repeats_from_its_snapshot_although_the_server_has_changed(project
     assert "store.py" in seen["output"]
 
 
-@pytest.mark.soak
 def test_a_violation_repeats_from_a_pack_alone_and_is_explained(project, tmp_path):
     run = made(project, *STORE, "--nemesis", "partition", "--time-limit", "8", code=1)["run"]
     made(project, "replay", run, "--pack", "../bug.zip")
@@ -94,7 +86,6 @@ def with_trouble(project, statement):
         )
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(
     ("statement", "named"),
     [
@@ -112,7 +103,6 @@ def test_a_guest_that_is_full_or_hangs_keeps_its_history(project, statement, nam
     assert (project / ended["run"] / "history.jsonl").read_text().count("\n") > 4
 
 
-@pytest.mark.soak
 def test_an_interrupted_run_keeps_its_history_and_leaves_no_process(project):
     with start(*STORE, "--nemesis", "pause", "--time-limit", "60", cwd=project) as process:
         next(line for line in process.stdout or () if ": began" in line)

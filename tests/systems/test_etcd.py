@@ -16,9 +16,16 @@ from harness.core.values import Value
 from harness.runtime.netns import NetnsRuntime
 from harness.store.load import load_run
 from harness.target.adapters.systems.etcd import EtcdTarget
-from tests.cli.commands import attempts, conclusive, harness, last_json, need
+from tests.cli.commands import harness, last_json, need
 from tests.conformance.conftest import until
-from tests.systems.runtimes import mainly, need_etcd
+from tests.load import (
+    are_conclusive,
+    first_fault_until,
+    first_fault_until_violation,
+)
+from tests.marks import mainly
+from tests.rates import conclusive
+from tests.systems.etcd import need_etcd
 
 pytestmark = pytest.mark.systems
 
@@ -31,12 +38,12 @@ CHECKS = {"linearizable", "answered-alone", "order-hints", "liveness", "outages"
 @pytest.mark.parametrize("runtime", mainly("netns"))
 def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     need_etcd(runtime)
-    done = conclusive(
-        harness,
-        *("run", "--target", "etcd", "--runtime", runtime, "--nemesis", "partition,kill"),
-        *("--nodes", "3", "--time-limit", "15", "--seed", "7", "--json"),
-        cwd=tmp_path,
-    )
+    with first_fault_until(are_conclusive):
+        done = harness(
+            *("run", "--target", "etcd", "--runtime", runtime, "--nodes", "3", "--seed", "7"),
+            *("--nemesis", "partition:leader,kill:leader", "--time-limit", "8", "--json"),
+            cwd=tmp_path,
+        )
     assert done.returncode == 0, done.stdout + done.stderr
     answer = last_json(done)
     assert answer["verdict"] == "valid"
@@ -59,25 +66,24 @@ def test_linearizable_reads_pass(runtime: str, tmp_path: Path) -> None:
     assert set(last_json(again)["checkers"]) == CHECKS
 
 
-@pytest.mark.parametrize("runtime", mainly("docker"))
+@pytest.mark.parametrize("runtime", mainly("netns"))
 def test_serializable_reads_are_stale_at_a_leader_that_was_cut_off(
     runtime: str, tmp_path: Path
 ) -> None:
     need_etcd(runtime)
-    for attempt in attempts(range(3), "the run found no violation"):
+    with first_fault_until_violation():
         done = harness(
             *("run", "--target", "etcd", "--runtime", runtime, "--nemesis", "partition:leader"),
             *("--option", "reads=serializable", "--nodes", "3", "--time-limit", "30"),
-            *("--seed", str(attempt), "--json"),
+            *("--seed", "1", "--json"),
             cwd=tmp_path,
         )
-        if done.returncode not in (0, 4):
-            break
     assert done.returncode == 1, done.stdout + done.stderr
     assert last_json(done)["checkers"]["linearizable"]["verdict"] == "invalid"
     assert "--option reads=serializable" in done.stdout
 
 
+@pytest.mark.soak
 @pytest.mark.netns
 def test_clocks_are_skewed_in_netns(tmp_path: Path) -> None:
     need_etcd("netns")

@@ -6,10 +6,11 @@ import pytest
 
 from harness.core.faults import Effect
 from harness.store.load import load_run
-from tests.cli.commands import conclusive, harness
-from tests.systems.runtimes import need_etcd
+from tests.cli.commands import harness
+from tests.rates import conclusive
+from tests.systems.etcd import need_etcd
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns]
+pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]
 
 
 def test_all_actions_take_effect_in_netns(tmp_path):

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import first_conclusive, first_loss
+from tests.cli.commands import RUNTIMES
 from tests.packages import need_file
+from tests.rates import at_rate, first_conclusive, reports
 from tests.systems.examples import run
-from tests.systems.runtimes import mainly
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 
-@pytest.mark.parametrize("runtime", mainly("docker"))
+@pytest.mark.parametrize("runtime", RUNTIMES)
 def test_mariadb_passes(runtime: str, tmp_path: Path) -> None:
     need_file("mariadbd", "mariadb-server-core")
     code, output = first_conclusive(
@@ -39,8 +39,10 @@ def test_in_netns_postgresql_passes(tmp_path: Path) -> None:
 def test_in_netns_a_redis_cluster_loses_writes(tmp_path: Path) -> None:
     # More clients use more keys at once, so that the master that is cut off has one of them.
     more = "--nemesis partition --time-limit 8 --concurrency 20 --rate 200"
-    code, output = first_loss(lambda seed: run("redis", f"{more} --seed {seed}", tmp_path), 2)
-    assert code == 1 and "lost data" in output, output
+    more += " --keep-going"  # A stale read would end the run before the loss.
+    at_rate(
+        1, 8, lambda seed: run("redis", f"{more} --seed {seed}", tmp_path), reports("lost data")
+    )
 
 
 @pytest.mark.netns
@@ -56,8 +58,8 @@ def test_in_netns_etcd_passes_twice_in_one_process(tmp_path: Path) -> None:
     ("example", "more", "seconds"),
     [
         ("etcd/transactions.py", "--nemesis none", 3),
-        pytest.param("etcd/transactions.py", "", 20, marks=pytest.mark.soak),
-        pytest.param("mongodb/transactions.py", "", 20, marks=pytest.mark.soak),
+        ("etcd/transactions.py", "", 20),
+        ("mongodb/transactions.py", "", 20),
     ],
     ids=["etcd", "etcd-faults", "mongodb-faults"],
 )

@@ -26,6 +26,7 @@ from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.losses import ALL, Loss
 from harness.agent.disk.tree import Change, Tree
 from tests.conftest import unavailable
+from tests.marks import in_soak
 from tests.packages import need_file
 from tests.unit.agent.tree_files import content
 
@@ -243,7 +244,7 @@ def formatted(folder: Path, system: str) -> Path:
     return empty
 
 
-@pytest.mark.parametrize("seeds", [6, pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [6, in_soak(500)])
 @pytest.mark.parametrize("system", PACKAGES)
 def test_the_model_allows_what_is_left(tmp_path, system, seeds):
     empty, kinds = formatted(tmp_path, system), Counter[str]()

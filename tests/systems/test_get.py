@@ -11,7 +11,7 @@ import pytest
 from tests.cli.commands import harness_process
 from tests.conftest import unavailable
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 
 def test_a_program_from_conda_forge_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

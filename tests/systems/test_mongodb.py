@@ -13,24 +13,18 @@ import pytest
 
 from harness.core.operations import Outcome
 from harness.store import load_run
-from tests.cli.commands import (
-    ROOT,
-    SLOW_START,
-    command,
-    environment,
-    first_conclusive,
-    first_loss,
-    need,
-)
+from tests.cli.commands import ROOT, RUNTIMES, SLOW_START, command, environment, need
 from tests.custom.compose_files import state_of
 from tests.ordinary_user import as_ordinary_user
 from tests.packages import need_programs
-from tests.systems.runtimes import mainly
+from tests.rates import at_rate, first_conclusive, reports
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 EXAMPLE = ROOT / "examples/mongodb"
 LOST = re.compile(r"lost data: \d+ of \d+ acknowledged")
+PAST_STALE_READS = ["--keep-going"]
+"""A system that loses data often has a stale read first, which would end the run."""
 
 
 @pytest.fixture(scope="module")
@@ -61,7 +55,7 @@ def run(arguments, mongodb, folder, seed=1, *, ordinary=False):
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
-@pytest.mark.parametrize("runtime", mainly("netns"))
+@pytest.mark.parametrize("runtime", RUNTIMES)
 def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path):
     need(runtime)
     arguments = [*documented("client.py"), "--runtime", runtime, "--time-limit", "15"]
@@ -71,12 +65,18 @@ def test_majority_writes_and_linearizable_reads_pass(runtime, mongodb, tmp_path)
     assert code == 0, output
 
 
+def assert_loss(run):
+    """The primary must get a write between the cut and its resignation, a second later."""
+    _, output = at_rate(2, 6, run, reports("lost data"))
+    assert LOST.search(output), output
+    return output
+
+
 @pytest.mark.netns
 def test_in_netns_writes_to_the_primary_alone_are_lost(mongodb, tmp_path):
     need("netns")
     arguments = [*documented("weak.py"), "--runtime", "netns", "--time-limit", "10"]
-    code, output = first_loss(lambda seed: run(arguments, mongodb, tmp_path, seed))
-    assert code == 1 and LOST.search(output), output
+    assert_loss(lambda seed: run([*arguments, *PAST_STALE_READS], mongodb, tmp_path, seed))
     page = (tmp_path / "runs/latest/report.html").read_text()
     assert "<code>w=1</code>" in page and "<code>MongoDB 8.0" in page
 
@@ -109,11 +109,8 @@ def test_an_ordinary_user_tests_a_docker_compose_file_with_names(mongodb, image,
     before = state_of(shop)
     arguments = ["run", "--compose", "shop/compose.yml", "--client", "by_name.py"]
     arguments += ["--workload", "set", "--nemesis", "partition:leader", "--time-limit", "10"]
-    code, output = first_conclusive(
-        lambda seed: run(arguments, mongodb, tmp_path, seed, ordinary=True)
-    )
-    # Chance decides whether these weak writes are lost, read late, or unharmed.
-    assert code in (0, 1), output
+    arguments += PAST_STALE_READS
+    output = assert_loss(lambda seed: run(arguments, mongodb, tmp_path, seed, ordinary=True))
     record = load_run(tmp_path / "runs/latest")
     assert any(fault.proven for fault in record.faults), output
     reads = [read for read in record.history.operations if read.final]

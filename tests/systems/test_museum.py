@@ -9,11 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import harness_process, need
+from tests.cli.commands import RUNTIMES, harness_process, need
 from tests.packages import need_file
-from tests.systems.runtimes import mainly
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 JARS = "/usr/share/java"
 FILES = {
@@ -27,14 +26,13 @@ FILES = {
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(
-    ("name", "runtime"), [*mainly(None, "redis-sentinel"), *mainly("netns", "zookeeper-sync")]
-)
+@pytest.mark.parametrize("runtime", RUNTIMES)
+@pytest.mark.parametrize("name", FILES)
 def test_a_defect_and_its_control(name: str, runtime: str, tmp_path: Path) -> None:
     need(runtime)
     for file, package in FILES[name].items():
         need_file(file, package)
-    # On a busy machine, a run has fewer faults and calls, so more seeds miss the bug.
+    # At least 1 of 8 runs must find the bug. On a busy machine, a run has fewer faults and calls.
     options = ("--runtime", runtime, "--tries", "8")
     done = harness_process("museum", name, *options, cwd=tmp_path, timeout_s=1500)
     assert done.returncode == 0, done.stdout + done.stderr

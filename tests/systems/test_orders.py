@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -13,8 +14,12 @@ import pytest
 from harness.core.findings import BROKEN_RULE
 from harness.runtime.host_python import libraries
 from harness.store import load_run
-from tests.cli.commands import ROOT, SLOW_START, conclusive, harness_process, need
+from tests.cli.commands import ROOT, SLOW_START, harness, harness_process, need
+from tests.load import overload_ignored
 from tests.packages import need_file
+from tests.rates import conclusive
+
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 ORDERS = ROOT / "examples" / "orders"
 DEFECTS = {
@@ -42,7 +47,6 @@ def run(out, *options):
     return harness_process("run", *options, "--out", str(out), cwd=ORDERS, timeout_s=900)
 
 
-@pytest.mark.systems
 def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> None:
     need("netns")
     assert len((ORDERS / "orders.py").read_text().splitlines()) < 50
@@ -50,13 +54,14 @@ def test_each_order_is_charged_once_although_workers_are_killed(tmp_path) -> Non
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("defect", DEFECTS)
 def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None:
     need("netns")
     monkeypatch.setenv("DEFECT", defect)
     options = ("--nemesis", DEFECTS[defect], "--intensity", "brutal", "--time-limit", "45")
-    done = run(tmp_path, *options, "--rate", "40", "--seed", "1")
+    options += ("--rate", "40", "--seed", "1", "--out", str(tmp_path))
+    with overload_ignored() if defect else nullcontext():
+        done = harness("run", *options, cwd=ORDERS)
     assert done.returncode == bool(defect), done.stdout + done.stderr
     results = load_run(tmp_path / "latest").results
     assert {found.kind for result in results for found in result.anomalies} <= {BROKEN_RULE}
@@ -95,7 +100,6 @@ def _images(tmp_path, monkeypatch, image, postgresql):
     subprocess.run(["docker", "rmi", *(os.environ[name] for name in endings)], check=True)
 
 
-@pytest.mark.soak
 @pytest.mark.docker
 @pytest.mark.usefixtures("_images")
 def test_the_compose_file_runs(tmp_path) -> None:
@@ -105,7 +109,6 @@ def test_the_compose_file_runs(tmp_path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.soak
 @pytest.mark.docker
 @pytest.mark.usefixtures("_images")
 def test_calls_are_caught_in_restarted_containers(tmp_path, monkeypatch) -> None:

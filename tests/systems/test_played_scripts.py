@@ -12,7 +12,7 @@ from harness.store import load_run
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
 from tests.packages import need_file
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.soak]
 
 START = "initdb -U postgres -A trust --no-locale --no-sync"
 START += " && echo host all all all trust >>$$PGDATA/pg_hba.conf"
@@ -57,13 +57,11 @@ def test_in_netns_a_server_is_started_anew(programs, tmp_path, monkeypatch):
     assert_played("--server", server, "--runtime", "netns", "--nodes", "1", cwd=tmp_path)
 
 
-@pytest.mark.soak
 @pytest.mark.docker
 def test_in_docker_a_compose_file_is_started_anew(compose_file, tmp_path):
     assert_played("--compose", compose_file, cwd=tmp_path)
 
 
-@pytest.mark.soak
 @pytest.mark.docker
 def test_in_docker_running_containers_are_reached_again(compose_file, tmp_path):
     project = f"quorum-test-{os.getpid()}"

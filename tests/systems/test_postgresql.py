@@ -21,8 +21,11 @@ from harness.reports.isolation import Proof
 from harness.reports.script import playable
 from harness.sql.forms import GUARDS
 from harness.store import load_run
-from tests.cli.commands import conclusive, harness, until
+from tests.cli.commands import harness, until
 from tests.custom.sql_runs import agrees_with_a_dict, append, running
+from tests.load import (
+    load_until_written,
+)
 from tests.ordinary_user import NOBODY
 from tests.packages import need_file
 from tests.unit.reports import transactions as made
@@ -262,5 +265,6 @@ def test_an_application_gets_texts_from_a_database_without_an_encoding(server, t
         admin.execute("CREATE DATABASE plain OWNER app ENCODING SQL_ASCII TEMPLATE template0")
     (tmp_path / "greeter.py").write_text(GREETER, encoding="utf-8")
     options = "--sql", f"postgresql://app@/plain?host={server}", "--time-limit", "3"
-    done = conclusive(harness, "run", "--workload", "greeter.py", *options, cwd=tmp_path)
+    with load_until_written(20):
+        done = harness("run", "--workload", "greeter.py", *options, cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -16,18 +16,11 @@ from benchmarks.isolation import SUITE, described
 from harness.reports.words import spec_command
 from harness.runs.plan.config import combinations
 from harness.sql import variety
-from tests.cli.commands import (
-    ROOT,
-    SLOW_START,
-    UNTIL_FOUND,
-    command,
-    environment,
-    first_conclusive,
-    need,
-)
+from tests.cli.commands import ROOT, SLOW_START, UNTIL_FOUND, command, environment, need
 from tests.packages import need_file, need_programs
+from tests.rates import first_conclusive
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns]
+pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]
 
 DEBIAN = {
     "PostgreSQL 15": ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
@@ -100,7 +93,6 @@ def test_in_netns_repeatable_read_of_mariadb_is_only_read_committed(tmp_path: Pa
     assert code == 1 and check["strength"]["levels"]["read-committed"] != "invalid", check
 
 
-@pytest.mark.soak
 def test_in_netns_the_write_skew_of_postgresql_12_3_is_found(tmp_path: Path) -> None:
     path = f"{need_programs('conda:postgresql@12.3')}:/usr/bin:/bin"
     server = f"env PATH={path} sh examples/postgresql/postgresql.sh {{address}} {{address}}"
@@ -119,7 +111,6 @@ def test_in_netns_etcd_has_no_phantoms(tmp_path: Path) -> None:
     assert code == 0 and check["strength"]["levels"]["strict-serializable"] == "valid", check
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize(
     ("database", "asked"),
     [
@@ -139,20 +130,17 @@ def test_in_netns_a_level_holds_during_faults(database: str, asked: str, tmp_pat
     assert code == 0, check
 
 
-@pytest.mark.soak
 def test_in_netns_repeatable_read_of_postgresql_has_phantoms(tmp_path: Path) -> None:
     more = ("--promise", "serializable", *UNTIL_FOUND)
     code, check = run("PostgreSQL 18, predicates", "repeatable read", tmp_path, *more)
     assert code == 1 and check["strength"]["levels"]["snapshot-isolation"] != "invalid", check
 
 
-@pytest.mark.soak
 def test_in_netns_galera_is_not_serializable(tmp_path: Path) -> None:
     code, check = run("MariaDB Galera", "serializable", tmp_path, *UNTIL_FOUND)
     assert code == 1, check
 
 
-@pytest.mark.soak
 def test_in_netns_the_example_of_postgresql_survives_a_power_loss(tmp_path: Path) -> None:
     more = ("--nemesis", "power", "--time-limit", "10")
     code, check = run("PostgreSQL 15", "serializable", tmp_path, *more)

@@ -6,17 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.commands import conclusive, harness_process, need
+from tests.cli.commands import harness_process, need
 from tests.packages import need_file
+from tests.rates import conclusive
 
-pytestmark = [pytest.mark.systems, pytest.mark.netns]
+pytestmark = [pytest.mark.systems, pytest.mark.soak, pytest.mark.netns]
 
 ZOOKEEPER = ("zookeeper", "/usr/share/java/zookeeper.jar", "libzookeeper-java", 20)
 
 
 @pytest.mark.parametrize(
     ("target", "file", "package", "seconds"),
-    [("etcd", "etcd", "etcd-server", 3), pytest.param(*ZOOKEEPER, marks=pytest.mark.soak)],
+    [("etcd", "etcd", "etcd-server", 3), ZOOKEEPER],
     ids=["etcd", "zookeeper"],
 )
 def test_watches_pass_in_netns(

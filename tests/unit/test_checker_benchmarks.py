@@ -16,6 +16,8 @@ from harness.checker.search.limits import Budget
 from harness.core.protocols import Limits
 from harness.histories.formats import read_history
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("format", "shape"),

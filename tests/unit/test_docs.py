@@ -139,6 +139,7 @@ def test_every_link_has_a_target(name: str) -> None:
             assert part in {slugify(title.replace("`", ""), "-") for title in titles}, target
 
 
+@pytest.mark.slow
 def test_the_site_is_built_without_warnings(tmp_path: Path) -> None:
     config = load_config(str(ROOT / "mkdocs.yml"), site_dir=str(tmp_path), strict=True)
     build(config)

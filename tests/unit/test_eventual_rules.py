@@ -127,12 +127,14 @@ SYSTEMS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SYSTEMS)
 def test_verdict(name) -> None:
     state, verdict = SYSTEMS[name]
     assert judged(state).verdict is verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("speed", "verdict"), [(-1, Verdict.UNKNOWN), (1, Verdict.INVALID)])
 def test_a_number_makes_progress_only_towards_its_goal(speed, verdict) -> None:
     def settled(self, key, calls):

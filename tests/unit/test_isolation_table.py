@@ -10,6 +10,8 @@ from benchmarks import isolation
 from harness.runs.plan.config import combinations
 from tests.cli.commands import ROOT, harness
 
+pytestmark = pytest.mark.slow
+
 SUITE = """
 [run]
 runtime = "sim"

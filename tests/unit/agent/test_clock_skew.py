@@ -23,6 +23,7 @@ from harness.agent.clock.rules import MONOTONIC, SECOND, WALL, Rule
 from harness.agent.machines import Process
 from harness.agent.servers import processes
 from harness.agent.tools import Refused, ToolFailed
+from tests.marks import in_soak
 from tests.unit.agent.traced_server import HOUR, Server, eventually
 
 WAITS = ("sleep", "futex", "timerfd", "timer")
@@ -122,7 +123,8 @@ def test_the_program_sees_no_interruption(server: Server) -> None:
     assert server.ask("back") == 1  # the result of epoll_wait
 
 
-@pytest.mark.parametrize("rounds", [3, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.slow
+@pytest.mark.parametrize("rounds", [3, in_soak(300)])
 def test_threads_in_the_functions_never_go_back(server: Server, rounds: int) -> None:
     for _ in range(3):
         server.ask("spin")

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.agent.disk import archive, recording, states
@@ -86,7 +86,6 @@ def random_log(rng):
     return disk, history
 
 
-@settings(max_examples=30)
 @given(st.integers(0, 1 << 32))
 def test_a_state_has_only_versions_since_the_last_sync(seed):
     disk, history = random_log(rng := random.Random(seed))
@@ -111,7 +110,6 @@ def test_a_state_has_only_versions_since_the_last_sync(seed):
         assert (fates <= {"kept"}) == (state[1] == "kill")
 
 
-@settings(max_examples=20)
 @given(st.integers(0, 1 << 32))
 def test_a_list_has_each_loss_once_and_at_its_last_position(seed):
     disk, history = random_log(random.Random(seed))

@@ -19,6 +19,8 @@ from harness.agent.tools import ToolFailed
 from tests.conftest import unavailable
 from tests.unit.agent.traced_server import HOUR, Server, eventually
 
+pytestmark = pytest.mark.slow
+
 SHARE = 0.8
 ORDER = {"seed": 1, "share": SHARE, "gap_ns": 2_000_000, "visits": {}, "only": []}
 RACE, RARE = "between_read_and_write in user", "only_on_request in user"

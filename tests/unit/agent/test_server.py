@@ -51,6 +51,7 @@ def test_hello(agent: RunningAgent) -> None:
     assert answer["ok"]["network"] == "host"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "error"),
     [

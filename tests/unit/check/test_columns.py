@@ -225,6 +225,7 @@ def test_a_read_of_the_initial_value_is_not_blamed_after_it_was_written_again():
     assert [it.culprit for it in check(History(operations), "register:initial=0").anomalies] == [3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [300, 30_000])
 def test_equal_lists_are_one_value_however_far_apart(count):
     """The core keeps lists in other places as their number grows, and if many share an item."""

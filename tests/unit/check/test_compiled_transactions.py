@@ -70,6 +70,7 @@ def test_random_histories_have_the_same_analysis():
     assert len({it.name for analysis in analyses if analysis for it in analysis.violations}) > 15
 
 
+@pytest.mark.slow
 def test_random_files_have_the_same_history_and_verdict(tmp_path):
     seeds = [f"{it}" for it in range(80)]
     assert sum(compare_files(varied_history(it), it, tmp_path / "history") for it in seeds) > 20
@@ -127,6 +128,7 @@ def test_columns_have_the_same_changed_keys(files):
         assert columns.keys_changed_by(part) == columns.keys_changed_by([*part])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("as_columns")
 @pytest.mark.parametrize("format", FORMATS)
 def test_a_simulated_database_has_the_same_analysis(files, format):
@@ -196,6 +198,7 @@ def test_the_time_limit_ends_the_analysis():
         Analyser(Compiled(history, Budget(Limits(time_s=0))), MAIN).run()
 
 
+@pytest.mark.soak
 def test_the_benchmark_notices_a_wrong_verdict(capsys):
     options = ["--transactions", "600", "--only", "edn", "--only", "read skew"]
     assert benchmark([*options, "--elle", "sh -c 'echo true'"]) == 1

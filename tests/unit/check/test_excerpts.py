@@ -46,6 +46,7 @@ def test_an_excerpt_is_short_and_has_the_source_of_an_old_value():
     assert fails_at(found.proof, read, model, Budget(Limits()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("at_the_end", "kind"), [((), "lost element"), ((2_000,), "stale read")])
 def test_one_element_explains_the_read_of_a_large_set(at_the_end, kind):
     adds = [

@@ -16,16 +16,15 @@ from harness.checker import check, parse_model
 from harness.checker.checks.registry import CHECKERS
 from harness.checker.levels import decide
 from harness.checker.levels.strength import Part, strength
-from harness.checker.search.native import MISSING
 from harness.core.operations import FIRST_FINAL, MISMATCH, Call, History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.values import Value
 from harness.core.verdict import LEVELS, Anomaly, Verdict
 from tests.fuzz_levels import difference, disagreement, medium_case, random_case
+from tests.toolchain import needs_core
 
 VALID, INVALID = Verdict.VALID, Verdict.INVALID
 ORDERED = "ordered-sequential"
-needs_core = pytest.mark.skipif(MISSING is not None, reason="needs the compiled core")
 
 
 def history_of(text: str) -> History:

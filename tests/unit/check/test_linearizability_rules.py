@@ -180,6 +180,7 @@ def is_noticed(
     return False
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=[item.rule for item in MUTATIONS])
 def test_a_broken_rule_is_noticed(monkeypatch: pytest.MonkeyPatch, mutation: Mutation) -> None:
     broken = mutated(monkeypatch, mutation)
@@ -254,6 +255,7 @@ def test_an_unanswered_write_of_the_current_state_absorbs_an_update() -> None:
     assert disagreement(History(operations), parse_model("kv-append")) is None
 
 
+@pytest.mark.slow
 def test_the_correct_rules_pass() -> None:
     for name in ("cas-register", "kv-append"):
         assert not is_noticed(parse_model(name), name, seeds=100)

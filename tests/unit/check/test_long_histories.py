@@ -58,6 +58,7 @@ def one_lost(model: str) -> History:
     return History([*calls, last])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", ["set", "set:initial=any", "kv-append", "unordered-queue"])
 def test_the_counterexample_is_small_and_found_in_a_few_passes(
     monkeypatch: pytest.MonkeyPatch, model: str

@@ -30,6 +30,7 @@ def history_of(calls):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "fifo-queue", "set"])
 @pytest.mark.parametrize("unwritten", [5_001, 10**9 + 5_001, "other"])
 def test_low_and_high_numbers_and_texts_stay_different(model, unwritten):

@@ -156,6 +156,7 @@ def test_an_exception_in_a_models_step_ends_the_search() -> None:
             native.search(problem, budget(), method)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "cas-register", "kv-append"])
 @pytest.mark.parametrize("clients", [5, 25])
 def test_all_methods_agree_on_histories_with_many_clients(model: str, clients: int) -> None:
@@ -181,6 +182,7 @@ def test_an_operation_that_is_open_during_hundreds_of_others() -> None:
         assert (solution.order is None) == (len(operations) == 301)
 
 
+@pytest.mark.slow
 def test_a_long_history_keeps_the_steps_that_its_order_needs() -> None:
     """The search stores its steps. From time to time, it deletes those that it no longer needs.
 

@@ -55,6 +55,7 @@ def test_the_fingerprint_is_stable() -> None:
     assert hostbase.fingerprint() == hostbase.fingerprint()
 
 
+@pytest.mark.slow
 def test_the_archive_holds_what_a_node_needs(tmp_path: Path) -> None:
     reason = hostbase.unavailable()
     if reason:

@@ -48,6 +48,7 @@ class RunTime(ast.NodeTransformer):
         return None if ast.unparse(node.test) == "TYPE_CHECKING" else self.generic_visit(node)
 
 
+@pytest.mark.slow
 def test_the_files_stand_alone() -> None:
     """Whatever a module in the image imports must be in the image as well."""
     chosen = images.project_files()
@@ -260,6 +261,7 @@ def test_a_targets_program_that_is_not_available() -> None:
         programs.provide(engine, node, Shop(UNKNOWN), lambda _: None)
 
 
+@pytest.mark.slow
 def test_a_targets_image_is_old_if_its_base_is_old() -> None:
     engine = FakeEngine(pulls=True)
     node = images.ensure(engine, lambda _: None)

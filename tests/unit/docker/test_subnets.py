@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from pathlib import Path
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.runtime.docker import subnets
@@ -32,7 +32,6 @@ def overlap(one: str, other: str) -> bool:
     return int(a[0]) <= int(b[-1]) and int(b[0]) <= int(a[-1])
 
 
-@settings(max_examples=20)
 @given(st.text(min_size=1), st.lists(networks, max_size=8))
 def test_candidates_are_all_free_subnets(run_id: str, taken: list[str]) -> None:
     found = list(subnets.candidates(run_id, taken))

@@ -40,6 +40,8 @@ from tests import fakes
 from tests.unit.check.make import record
 from tests.unit.engine.parts import ScriptedClient
 
+pytestmark = pytest.mark.slow
+
 NODES = ("n1", "n2", "n3")
 REFUSES, ERRS, HANGS = Outcome.FAIL, Outcome.INFO, "hangs"
 

@@ -18,6 +18,7 @@ from harness.core.native import COMPILED
 from harness.histories.compiled_reader import read_plain
 from harness.histories.formats import read_history, read_in_python
 from tests.fuzz_reader import compare, random_file
+from tests.marks import in_soak
 from tests.toolchain import need_native
 from tests.unit.histories.inputs import Trickle
 
@@ -98,7 +99,7 @@ def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
     assert not compare(path)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, in_soak(1), in_soak(2)])
 def test_random_files(tmp_path, seed):
     rng, path = random.Random(seed), tmp_path / "history"
     compiled = 0

@@ -37,6 +37,7 @@ def test_deep_toml(parts, depth, tmp_path):
         read_run(path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "row"),
     [

@@ -110,6 +110,7 @@ EVERY: list[tuple[Nemesis, dict[str, Value]]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nemesis", "params"), EVERY)
 def test_links_that_do_not_change(nemesis: Nemesis, params: dict[str, Value]) -> None:
     cluster = FakeCluster()

@@ -6,7 +6,7 @@ import asyncio
 from itertools import repeat
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.cluster import ServerSpec
@@ -40,7 +40,6 @@ def inject(model, kind, **params):
     return run(steps())
 
 
-@settings(max_examples=60, deadline=None)
 @given(st.sampled_from(["remove", "race", "replace"]), st.booleans(), MISHAPS, MISHAPS)
 def test_all_nodes_return_whatever_happens_to_some_calls(how, lists, removals, additions):
     rejoin = "{command} --join {node}" if how == "replace" else ""

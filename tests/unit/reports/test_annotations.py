@@ -11,6 +11,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -80,6 +81,7 @@ def test_hostile_text_in_markdown() -> None:
     assert summary([ticks]).count("\n`````\n") == 2
 
 
+@pytest.mark.slow
 def test_the_summary_has_a_limit() -> None:
     text = summary([build(records.stale_read())] * 2_000)
     assert len(text.encode()) <= SUMMARY_LIMIT

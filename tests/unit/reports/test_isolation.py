@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import networkx as nx
+import pytest
 
 import harness
 from harness import reports
@@ -171,6 +172,7 @@ def test_an_old_leader_is_the_cause_of_a_stale_read() -> None:
     assert likely_cause(record).id == ids.OLD_LEADER
 
 
+@pytest.mark.slow
 def test_the_rules_for_lost_data_apply_to_transactions(tmp_path: Path) -> None:
     result = harness.run(
         runtime="sim",

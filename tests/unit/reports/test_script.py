@@ -17,6 +17,7 @@ from harness.core.verdict import Anomaly, Verdict
 from harness.reports.isolation import Proof, examples
 from harness.reports.script import playable
 from harness.sql.script import Script
+from tests.marks import in_soak
 from tests.random_transactions import MODELS, random_history
 from tests.unit.reports import golden
 from tests.unit.reports import transactions as made
@@ -120,6 +121,7 @@ def random_transactions(rng: random.Random, level: str, write: str) -> Anomaly |
     return anomaly("any", steps)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_a_script_gives_the_answers_of_any_interleaving(
@@ -285,7 +287,8 @@ def history_of(script: Script) -> History:
     return History(sorted(done, key=lambda it: it.start))
 
 
-@pytest.mark.parametrize("number", [400, pytest.param(10_000, marks=pytest.mark.soak)])
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [400, in_soak(10_000)])
 def test_the_answers_of_every_script_violate_the_promise(number: int) -> None:
     scripts = 0
     for model, promise, proof in random_proofs(number):

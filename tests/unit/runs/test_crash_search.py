@@ -5,7 +5,7 @@ from collections import Counter
 from random import Random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.crash_states import KILL, CrashState, FileOperation
@@ -20,6 +20,7 @@ from harness.runs.crashes.timeline import STOP, Failure, Life, Timeline
 from harness.runs.plan import plugins
 from harness.runs.plan.workload import make_workload
 from harness.workloads.definitions import define_functions
+from tests.properties import FEW_EXAMPLES
 
 THREADS = 4
 
@@ -52,7 +53,7 @@ async def record(workload, rng):
 
 
 @pytest.mark.parametrize("name", sorted(plugins.found("workloads")))
-@settings(max_examples=5)
+@FEW_EXAMPLES
 @given(seed=st.integers(0, 10**6))
 def test_a_workload_continues_after_a_timeline(name, seed):
     first, second = new_workload(name, seed), new_workload(name, seed)

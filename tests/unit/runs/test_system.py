@@ -199,6 +199,7 @@ def test_exactly_the_faults_without_a_refusal_can_be_prepared():
             assert prepare(spec).plan.schedule
 
 
+@pytest.mark.slow
 def test_the_load_and_the_final_reads_use_the_same_fresh_keys():
     keys = []
 

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from unittest.mock import Mock
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
@@ -54,7 +54,6 @@ outcomes = st.tuples(
 )
 
 
-@settings(max_examples=25)  # Each makes a file.
 @given(st.lists(outcomes), st.lists(outcomes))
 def test_counts_are_right(
     before: list[tuple[int, int, str, int]], now: list[tuple[int, int, str, int]]

@@ -17,6 +17,8 @@ from harness.core.protocols import HasLeader, HasTrace, TargetOptions
 from harness.target.adapters.raft import RaftTarget
 from tests.unit.target.loopback import Loopback, running
 
+pytestmark = pytest.mark.slow
+
 
 async def leader_of(cluster: Loopback, target: RaftTarget) -> str:
     statuses = await target.statuses(cluster, 30)

@@ -43,6 +43,7 @@ async def until_done(change: object, cluster: Loopback, node: str) -> None:
                 return
 
 
+@pytest.mark.slow
 def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
@@ -73,6 +74,7 @@ def test_a_member_leaves_loses_its_disk_and_comes_back(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 def test_refusals_have_a_reason(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):
@@ -92,6 +94,7 @@ def test_refusals_have_a_reason(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 def test_leadership_and_logs(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path) as (cluster, target):

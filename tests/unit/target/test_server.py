@@ -101,6 +101,7 @@ def test_one_node_alone_over_http(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 def test_clean_exit_and_refusal_of_a_damaged_log(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path, 1) as (cluster, target):
@@ -165,8 +166,8 @@ def test_nothing_is_written_after_a_failed_write(
 
 def test_an_address_in_use(tmp_path: Path) -> None:
     async def scenario() -> None:
-        async with running(tmp_path, 1) as (cluster, target):
-            argv = list(target.server(cluster.place("n1")).argv[3:])
+        async with running(tmp_path, 1) as (cluster, _):
+            argv = list(cluster.processes.specs["n1"].argv[3:])
             argv[argv.index("--home") + 1] = str(tmp_path / "other")
             ended = start(*argv)
             assert ended.returncode == 4
@@ -198,6 +199,7 @@ def test_bugs_are_named_in_log_trace_and_status(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 def test_a_follower_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with running(tmp_path, 3, snapshot_entries=40) as (cluster, target):

@@ -201,6 +201,7 @@ MUTANTS: list[tuple[type, str]] = [
 ]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("rule", "method"), MUTANTS, ids=lambda it: getattr(it, "__name__", it))
 def test_every_method_is_necessary(
     rule: type, method: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -1,0 +1,33 @@
+name: ci
+description: Prepares a runner for the project's own tests, and runs one target of make as root.
+inputs:
+  target:
+    description: The target of make.
+    required: true
+  python-version:
+    description: The version of Python.
+    default: "3.11"
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-python@v7
+      with:
+        python-version: ${{ inputs.python-version }}
+    - run: sudo apt-get update && sudo apt-get install -y nftables iptables iproute2
+      shell: bash
+    - uses: mamba-org/setup-micromamba@v3
+    - name: Add the source of PostgreSQL 15, which Ubuntu lacks
+      run: sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+      shell: bash
+    - name: Allow the user namespaces of the tests without root
+      run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      shell: bash
+    # Tests install packages and change users. These users must reach the files.
+    - name: Run the tests as root
+      run: |
+        chmod o+x "$HOME"
+        sudo --preserve-env env "PATH=$PATH" "PYTHON=$(command -v python)" bash .ci/run "$TARGET"
+      shell: bash
+      env:
+        TARGET: ${{ inputs.target }}
