@@ -1,14 +1,20 @@
 """Keeps runs in this process independent of luck, and of how busy the machine is.
 
 The load or a fault lasts until something has happened, instead of for a planned time.
+
+``python -m tests.load FUNCTION run …`` is the command ``harness`` under one of these functions. It
+is for the clients of examples, which leave sockets to the garbage collector. In this process, the
+warning would fail a later test.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from unittest.mock import patch
 
+from harness.cli import main
 from harness.core.operations import Operation, Outcome
 from harness.core.units import SECOND
 from harness.engine.eventual_rules import EventualRules
@@ -94,3 +100,8 @@ def rules_wait(limit_s: float) -> Iterator[None]:
         overload_ignored(),
     ):
         yield
+
+
+if __name__ == "__main__":
+    with globals()[sys.argv[1]]():
+        sys.exit(main(sys.argv[2:]))

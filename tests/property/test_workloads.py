@@ -343,7 +343,7 @@ def test_groups_are_even(threads: int) -> None:
 
 DUMP = """
 import json, sys
-from tests.property.store import everything
+from tests.property.test_workloads import everything
 json.dump(everything(), sys.stdout)
 """
 

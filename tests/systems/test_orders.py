@@ -6,7 +6,6 @@ import os
 import shutil
 import subprocess
 import sys
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -14,8 +13,7 @@ import pytest
 from harness.core.findings import BROKEN_RULE
 from harness.runtime.host_python import libraries
 from harness.store import load_run
-from tests.cli.commands import ROOT, SLOW_START, harness, harness_process, need
-from tests.load import overload_ignored
+from tests.cli.commands import ROOT, SLOW_START, harness_process, need
 from tests.packages import need_file
 from tests.rates import conclusive
 
@@ -59,9 +57,12 @@ def test_faults_at_calls_find_each_defect(tmp_path, monkeypatch, defect) -> None
     need("netns")
     monkeypatch.setenv("DEFECT", defect)
     options = ("--nemesis", DEFECTS[defect], "--intensity", "brutal", "--time-limit", "45")
-    options += ("--rate", "40", "--seed", "1", "--out", str(tmp_path))
-    with overload_ignored() if defect else nullcontext():
-        done = harness("run", *options, cwd=ORDERS)
+    options += ("--rate", "40", "--seed", "1")
+    if defect:
+        words = ("overload_ignored", "run", *options, "--out", str(tmp_path))
+        done = harness_process(*words, cwd=ORDERS, timeout_s=900, module="tests.load")
+    else:
+        done = run(tmp_path, *options)
     assert done.returncode == bool(defect), done.stdout + done.stderr
     results = load_run(tmp_path / "latest").results
     assert {found.kind for result in results for found in result.anomalies} <= {BROKEN_RULE}
