@@ -14,7 +14,7 @@ COMPUTING := $(PYTEST) --numprocesses 2
 # The tests start thousands of Python processes, which are faster with compiled files.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run test lint tests test-slow test-newcomer test-remote soak-remote museum isolation published clean soak native wheel repair docs
+.PHONY: run test lint tests test-slow test-newcomer test-core test-ci test-remote soak-remote museum isolation published clean soak native wheel repair docs
 
 run: $(VENV)/.installed
 	$(BIN)/harness run --nemesis partition $(ARGS)
@@ -37,6 +37,16 @@ test-slow: $(VENV)/.installed-dev
 # `make test` in a clone of the last commit, by a user without Docker, Rust or FUSE. Needs root.
 test-newcomer:
 	PYTHON=$(PYTHON) .ci/newcomer
+
+# The quick tests of what the newcomer lacks: the compiled core, root and FUSE.
+test-core: $(VENV)/.installed-dev
+	$(COMPUTING) -m 'not $(SLOW) and not $(NIGHTLY)' \
+	    tests/property tests/unit/agent tests/unit/check tests/unit/histories $(ARGS)
+
+# Each kind of test keeps two cores busy. Side by side, they would only starve the real nodes.
+test-ci:
+	$(MAKE) --no-print-directory --jobs 2 test-newcomer $(VENV)/.installed-dev
+	$(MAKE) --no-print-directory test-core test-slow
 
 # Tests on SSH machines and on Kubernetes, each in a lab of tests/remote/labs. Needs root, Debian 12
 # and micromamba. `make test-remote LABS=ssh` runs one part. The tests of a lab share its machines,

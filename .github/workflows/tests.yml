@@ -14,7 +14,7 @@ jobs:
       fail-fast: false
       matrix:
         python-version: ["3.11", "3.14"]
-        target: [test-newcomer, tests, test-slow]
+        target: [test-newcomer, test-core, test-slow]
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/ci

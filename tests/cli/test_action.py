@@ -165,6 +165,7 @@ def test_the_core_is_built_once_for_each_version_of_its_source(github: GitHub) -
     assert builds(3)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("cargo", "pip", "reason"),
     [("false", "true", "has no Rust"), ("true", '[ "$1" != wheel ]', "build failed")],

@@ -162,6 +162,7 @@ def test_variables_of_git_do_not_lead_to_the_users_files(tmp_path: Path, failed,
     assert state(tmp_path) == before
 
 
+@pytest.mark.soak
 def test_runs_use_the_files_of_each_commit_and_change_nothing(tmp_path: Path, failed) -> None:
     commits = repository(tmp_path, "shop.py", [CORRECT] * 3 + [BUGGY] * 2)
     (tmp_path / "shop.py").write_text("my work")

@@ -52,6 +52,7 @@ def failing(original: RunRecord, tmp_path: Path) -> Path:
     return shutil.copytree(original.folder, tmp_path / "run")
 
 
+@pytest.mark.soak
 def test_the_jump_is_at_the_fault_that_triggers_the_bug(failing: Path, tmp_path: Path) -> None:
     done = harness("explain", "run", *FEW, "--json", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -40,6 +40,7 @@ def test_an_unknown_option_is_an_error() -> None:
         harness.run(nemesys="kill")
 
 
+@pytest.mark.soak
 def test_the_files_that_new_writes_pass_their_tests(tmp_path: Path) -> None:
     for kind in KINDS:
         assert command("new", kind, f"my_{kind}", cwd=tmp_path).returncode == 0

@@ -38,6 +38,7 @@ def failing(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return (where / "runs" / "latest").resolve()
 
 
+@pytest.mark.soak
 @pytest.mark.timeout(400)
 def test_a_shrunk_run_is_a_complete_run_with_few_steps(failing: Path, tmp_path: Path) -> None:
     before = load_run(failing)

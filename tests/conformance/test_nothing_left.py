@@ -43,7 +43,8 @@ def test_killed_while_it_starts(runtime: str, tmp_path: Path) -> None:
     assert left_after_sweeps(run) == []
 
 
-@pytest.mark.parametrize("runtime", mainly("docker"))
+@pytest.mark.soak
+@pytest.mark.parametrize("runtime", RUNTIMES)
 def test_of_two_runs_one_is_killed_and_the_other_continues(runtime: str, tmp_path: Path) -> None:
     """Removing the leftovers of the killed run does not disturb the other run."""
     need(runtime)

@@ -204,6 +204,7 @@ def stack(image, tmp_path_factory):
         yield file, port
 
 
+@pytest.mark.soak
 def test_a_run_beside_the_users_stack_gets_other_subnets(stack):
     file, port = stack
 
@@ -237,8 +238,9 @@ def send(sender, receiver, address, count=1):
     return int(inside(receiver, counter)) - before
 
 
+@pytest.mark.soak
 @pytest.mark.usefixtures("long_lease")
-@pytest.mark.parametrize("firewall", ["nft", in_soak("iptables")])
+@pytest.mark.parametrize("firewall", ["nft", "iptables"])
 def test_faults_apply_to_ipv6(stack, firewall):
     a, b = docker("ps", "--filter", f"label=app={PROJECT}", "--format", "{{.Names}}").split()
     a, b = sorted((a, b))

@@ -23,7 +23,7 @@ from tests.cli.commands import ROOT, harness_process
 from tests.custom.compose_files import FILL, docker, left_over, state_of, write
 from tests.packages import need_emulator
 
-pytestmark = pytest.mark.docker
+pytestmark = [pytest.mark.docker, pytest.mark.soak]
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="exported images need root")
 
 EVALUATOR = """
@@ -117,7 +117,6 @@ def test_a_node_has_its_settings_and_keeps_its_files(image, cache, tmp_path):
 
 
 @as_root
-@pytest.mark.soak
 @pytest.mark.parametrize("init", [False, True])
 def test_a_built_image_with_restarts_and_a_wrong_clock(image, cache, tmp_path, init):
     run, command = (json.dumps(["python3", "-c", it]) for it in (FILL, EVALUATOR))
@@ -153,7 +152,6 @@ def test_a_built_image_with_restarts_and_a_wrong_clock(image, cache, tmp_path, i
 
 
 @as_root
-@pytest.mark.soak
 def test_a_failed_set_up_is_named(image, cache, tmp_path):
     init: dict[str, Any] = {"image": image, "command": "nowhere", "restart": "on-failure:2"}
     node = {"image": image, "command": "sleep 99", "depends_on": AFTER_INIT}
@@ -163,7 +161,6 @@ def test_a_failed_set_up_is_named(image, cache, tmp_path):
     assert len((tmp_path / "services/init.log").read_text().splitlines()) == 3
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(2400)
 def test_a_violation_in_the_machine_repeats_without_the_compose_file(image, tmp_path):
     need_emulator()

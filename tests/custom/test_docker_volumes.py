@@ -30,6 +30,7 @@ async def in_node(file, command):
         return docker("exec", container, "sh", "-ec", command)
 
 
+@pytest.mark.soak
 def test_every_kind_of_volume_is_copied(image, tmp_path):
     kinds = ("external", "memory", "bound", "folder", "anonymous", "inherited")
     each = f"for kind in {' '.join(kinds)}; do %s /$kind/x; done"

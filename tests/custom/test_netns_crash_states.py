@@ -275,6 +275,7 @@ def test_writes_beside_an_action_show_its_race(search, monkeypatch, defect, foun
     assert record.ending.exit_code is (ExitCode.VIOLATION if found else ExitCode.VALID)
 
 
+@pytest.mark.soak
 def test_an_ignored_short_write_is_found(search):
     assert causes(search("short write", {"write": ("short",)})) == ["a failed write of new"]
 
@@ -340,6 +341,7 @@ def test_a_loss_in_an_action_needs_no_restart(search, monkeypatch, reads, settle
     assert record.ending.exit_code is ExitCode.VIOLATION and not record.faults
 
 
+@pytest.mark.soak
 def test_a_loss_in_a_failed_write_needs_no_crash(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + IGNORING)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, STOP), (START, READ)])
@@ -405,6 +407,7 @@ def test_an_emptied_value_is_called_empty(search, monkeypatch):
     assert record.ending.cause and "stands for an empty value" in record.ending.cause.words
 
 
+@pytest.mark.soak
 def test_no_kill_alone_is_blamed_for_lost_mapped_pages(search, monkeypatch):
     monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + MAPPING)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, WRITE, STOP), (START, READ)])

@@ -80,6 +80,7 @@ def test_a_store_on_a_weak_service_is_not_linearizable(tmp_path: Path) -> None:
     assert verdict == "invalid", output
 
 
+@pytest.mark.soak
 def test_ids_of_several_nodes(tmp_path: Path) -> None:
     verdict, output = run(tmp_path, UNIQUE_IDS, "unique-ids", "partition", 4, "--rate=40")
     assert verdict == "valid", output

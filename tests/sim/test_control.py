@@ -8,17 +8,16 @@ from pathlib import Path
 import pytest
 
 from tests.cli.commands import harness
-from tests.marks import in_soak
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("nemesis", "first", "count"),
     [
         # This seed pauses a node while it starts.
         ("partition,kill,pause", 4, 1),
-        in_soak("partition,kill,pause", 3, 100),
-        in_soak("partition,kill,pause,clock,slow,loss", 40, 100),
+        ("partition,kill,pause", 3, 100),
+        ("partition,kill,pause,clock,slow,loss", 40, 100),
     ],
 )
 def test_no_violation_is_found_where_there_is_none(

@@ -93,7 +93,7 @@ def test_a_later_run_prefers_other_points(tmp_path):
     assert first and second and not first & second
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_repetition_aims_at_the_same_points(tmp_path):
     first = run(tmp_path, **OPTIONS)
     visits = {step.point: 50 for step in crashes(first)}  # Free choices would avoid them.

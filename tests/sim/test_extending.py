@@ -36,6 +36,7 @@ def test_a_nemesis(tmp_path: Path) -> None:
     assert 'class="tint process"' in report
 
 
+@pytest.mark.soak
 def test_a_workload_and_its_checker(tmp_path: Path) -> None:
     run = ["run", "--plugin", str(Path(__file__).with_name("seats.py")), "--workload", "seats"]
     run += ["--runtime", "sim", "--nemesis", "partition", "--seed", "1", "--time-limit", "10"]

@@ -85,6 +85,7 @@ def test_runs_that_failed_are_not_varied():
     assert not any(it.at_ms > 2000 for spec in made for it in branches_of(spec))
 
 
+@pytest.mark.soak
 def test_the_runs_do_not_depend_on_when_the_results_arrive():
     assert search(with_a_rare_state, late=True) == search(with_a_rare_state)
 

@@ -26,7 +26,6 @@ from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.losses import ALL, Loss
 from harness.agent.disk.tree import Change, Tree
 from tests.conftest import unavailable
-from tests.marks import in_soak
 from tests.packages import need_file
 from tests.unit.agent.tree_files import content
 
@@ -244,11 +243,11 @@ def formatted(folder: Path, system: str) -> Path:
     return empty
 
 
-@pytest.mark.parametrize("seeds", [6, in_soak(500)])
+@pytest.mark.soak
 @pytest.mark.parametrize("system", PACKAGES)
-def test_the_model_allows_what_is_left(tmp_path, system, seeds):
+def test_the_model_allows_what_is_left(tmp_path, system):
     empty, kinds = formatted(tmp_path, system), Counter[str]()
-    for seed in range(seeds):
+    for seed in range(500):
         twins, real = crash(empty, seed)
         kinds[kind := kind_of(twins, real, system)] += 1
         assert kind, (seed, twins.done)

@@ -20,7 +20,6 @@ from harness.engine.large_values import LargeValues
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.store import load_run
 from harness.workloads.register import Register
-from tests.marks import in_soak
 
 payloads = st.builds(Payloads, st.integers(0), st.just(64), st.just(4096), st.booleans())
 numbers = st.integers(0, 2**53)
@@ -98,8 +97,8 @@ def test_old_keys_are_changed_during_the_load_and_read_at_the_end(can_delete):
     assert filled <= {call.key for _, call in workload.final()}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("workload", ["cas-register", in_soak("append")])
+@pytest.mark.soak
+@pytest.mark.parametrize("workload", ["cas-register", "append"])
 def test_faults_begin_after_the_filling(workload, tmp_path):
     options = {"runtime": "sim", "nodes": 3, "time_limit": 9, "seed": 1, "out": tmp_path}
     result = harness.run(workload=workload, dataset="large", nemesis="kill", **options)
