@@ -21,11 +21,11 @@ SLACK_NS = 50 * MILLISECOND
 Readings need this tolerance, because a server sees a new skew only after a moment, and the host may
 be busy.
 """
-STROBE_READINGS = 8
+STROBE_READINGS = 16
 """How many readings are enough to say that a strobe did not work.
 
 A strobe alternates between two states. If it works, the chance that all these readings show the
-same state is 1 in 128.
+same state is 1 in 32,768.
 """
 AS_PLANNED, NOT_AS_PLANNED, UNCLEAR = "as planned", "not as planned", "unclear"
 

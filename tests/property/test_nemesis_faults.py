@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import cast
 
-from hypothesis import assume, given
+from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
 from harness.core.cluster import Cluster
@@ -109,6 +109,8 @@ NEMESES = st.lists(st.sampled_from(sorted(families())), min_size=1, max_size=6, 
 
 
 @given(NEMESES, NODES, SEEDS)
+# One server runs only briefly during a strobe, and all its readings show the same state.
+@example(["kill", "clock", "pause", "corrupt", "restart"], 6, 20)
 def test_every_planned_fault_takes_effect_and_is_undone(
     chosen: list[str], count: int, seed: int
 ) -> None:
