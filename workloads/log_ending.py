@@ -86,7 +86,12 @@ class Ending:
         key = str(call.key)
         result: Any = done.value
         if call.f == POLL:
-            self._last[node, key] = done
+            # Empty polls may be judged as a stuck consumer. So their node must get all the time
+            # to catch up, even if a later poll fails.
+            last = self._last.get((node, key))
+            is_waiting = last is not None and last.outcome is Outcome.OK and last.value == ()
+            if done.outcome is Outcome.OK or not is_waiting:
+                self._last[node, key] = done
         if done.outcome is not Outcome.OK or result in (None, ()):
             return False
         if call.f == COMMITTED:

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from harness.checker.logs.check import LogCheck
@@ -128,6 +128,7 @@ def check(recorded: History, *faults: Any, promised_s: float | None = 30) -> Che
 
 @FEW_EXAMPLES
 @given(st.integers(0, 10**6), st.sampled_from([0, 0.03]), st.sampled_from([0, 25]))
+@example(16, 0.03, 25)  # A poll fails just after the lagging node has caught up.
 def test_a_correct_broker_passes(seed: int, loss: float, lag_s: float) -> None:
     result = check(history(Broker(), seed, loss=loss, lag_s=lag_s))
     assert result.verdict is Verdict.VALID, result.reason
