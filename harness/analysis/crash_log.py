@@ -20,6 +20,7 @@ AFTER_TRACEBACK = 3
 """How many lines may follow the frames of a traceback that ended the server, with its message."""
 WARNING, ERROR, FATAL, CRASH = range(1, 5)
 
+_CAUSE = "Caused by: "
 _FATAL = re.compile(
     r"^panic: |^fatal error: |^SIG(SEGV|BUS|ILL|ABRT): "  # Go
     r"|^Fatal Python error: |A fatal error has been detected by the Java Runtime"
@@ -146,10 +147,21 @@ def fatal_line(lines: Sequence[str]) -> int | None:
 
 def telling_line(lines: Sequence[str]) -> int:
     """The index of the line that says most about why a server ended. -1 if there are no lines."""
+    end = exit_line(lines)
     for place in _last_heads(lines):  # Java ends a stack with the exception that began it.
-        if lines[place].startswith("Caused by: ") and place > (crash_line(lines) or 0):
-            return place
-    return exit_line(lines)
+        if lines[place].startswith(_CAUSE) and place > (crash_line(lines) or 0):
+            was_survived = end > place and severity(lines[end]) > _severity_of_stack(lines, place)
+            return end if was_survived else place
+    return end
+
+
+def _severity_of_stack(lines: Sequence[str], place: int) -> int:
+    """The severity with which the stack around a line was logged. By default, that of an error."""
+    while place and (lines[place][:1].isspace() or lines[place].startswith(_CAUSE)):
+        place -= 1
+    # A logger writes its own line above the exception.
+    heads = lines[max(0, place - 1) : place + 1]
+    return next(filter(None, map(severity, heads)), ERROR)
 
 
 def exit_line(lines: Sequence[str]) -> int:

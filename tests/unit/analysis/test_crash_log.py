@@ -101,6 +101,20 @@ def test_each_panic_is_named_once(tmp_path):
     assert panics(log) == dict.fromkeys(found, 1) | {found[0]: 2}
 
 
+@pytest.mark.parametrize(
+    ("logged", "last", "expected"),
+    [
+        ("WARN retrying", "FATAL the log is damaged", 5),
+        ("ERROR no peer", "FATAL the log is damaged", 5),
+        ("WARN retrying", "ERROR the log is damaged", 5),
+        ("FATAL no start", "FATAL exiting", 3),
+    ],
+)
+def test_a_survived_exception_hides_no_later_error(logged, last, expected):
+    stack = ["a.IOException: no", "\tat a", "Caused by: a.B", "\tat b"]
+    assert telling_line([logged, *stack, last]) == expected
+
+
 def test_the_first_exception_of_a_chain_tells_more_than_the_exit():
     chain = ["a.Outer: no start", "\tat a", "Caused by: a.B", "\tat b", "Caused by: a.C: no file"]
     lines = [*chain, "\t... 4 more", "[main] ERROR exit with code 1"]
