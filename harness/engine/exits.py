@@ -31,7 +31,7 @@ from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, REMARK, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
-from harness.engine.signals import fatal_signal, is_deliberate
+from harness.engine.signals import fatal_signal, is_deliberate, may_be_on_purpose
 
 LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""
@@ -119,7 +119,11 @@ class Exits:
         signal, faults = fatal_signal(exit_code, lines), self._hit_by(node)
         is_bug = bool(signal) and not is_deliberate(signal, lines)
         crashed = crash is not None or is_bug
-        kind = EXPECTED if faults else self._kind(node, said, crashed=crashed, restarted=restarted)
+        # A server may call abort(3) on purpose, but no log line excuses another signal.
+        gave_up = is_by_design(said) and (not signal or may_be_on_purpose(signal, lines))
+        kind = EXPECTED
+        if not faults:
+            kind = self._kind(node, gave_up=gave_up, crashed=crashed, restarted=restarted)
         if kind == CRASH and exit_code == 0 and node in possible_jobs(self.injector.cluster):
             kind = UNEXPLAINED
         found = Exit(node, journal.now(), kind, message, around, signal, faults if is_bug else ())
@@ -146,12 +150,12 @@ class Exits:
         for task in list(self._asking):
             await task
 
-    def _kind(self, node: str, message: str, *, crashed: bool, restarted: bool) -> str:
+    def _kind(self, node: str, *, gave_up: bool, crashed: bool, restarted: bool) -> str:
         target, processes = self.injector.target, self.injector.cluster.processes
         if isinstance(target, StaysUp) and target.stays_up:
             return CRASH
         disturbed = any(self._is_recent(it, AFTERMATH_NS) for it in self.injector.started)
-        if is_by_design(message):
+        if gave_up:
             return EXPECTED if disturbed else UNEXPLAINED
         if crashed:
             return CRASH

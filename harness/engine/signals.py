@@ -42,8 +42,13 @@ def fatal_signal(exit_code: int | None, lines: Sequence[str]) -> str:
     )
 
 
+def may_be_on_purpose(signal: str, lines: Sequence[str]) -> bool:
+    """Whether a signal comes from abort(3), and the log shows no bug that has led to it."""
+    return signal == ABORT and not any(map(_BUG.search, lines))
+
+
 def is_deliberate(signal: str, lines: Sequence[str]) -> bool:
     """Whether a server has reported an error and called abort(3), as PostgreSQL does to stop."""
-    if signal != ABORT or any(map(_BUG.search, lines)):
+    if not may_be_on_purpose(signal, lines):
         return False
     return fatal_line(lines) is not None or any(map(_DISK_ERROR.search, lines))

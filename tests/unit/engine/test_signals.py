@@ -24,6 +24,7 @@ def during(claim, effects=(), home=None):
     injector = Mock(target=None, started={"F1": 5}, records={"F1": fault}, claims=ReferenceCounts())
     injector.claims.of(claim).take("F1", ["n1"])
     injector.cluster = Mock(processes=None, home=lambda _: home)
+    injector.aiming.spec.services = ()
     injector.journal = Mock(now=lambda: 9, operations=[])
     return injector
 
@@ -52,6 +53,27 @@ def test_refused_writes_excuse_no_crash_by_a_signal(tmp_path, effects, code, log
     result = exits.result()
     assert result
     assert result.figures["violations"] == crashes
+
+
+@pytest.mark.parametrize(
+    ("code", "log", "kind"),
+    [
+        (-11, "lost leadership", "crash"),
+        (139, "FATAL: lost leadership", "crash"),
+        (-7, "session expired", "crash"),
+        (-4, "no quorum", "crash"),
+        (1, "lost leadership\nSegmentation fault", "crash"),
+        (-6, "free(): invalid pointer\nlost leadership", "crash"),
+        (-6, "lost leadership", "expected"),
+        (1, "lost leadership", "expected"),
+        (2, "panic: lost leadership", "expected"),
+    ],
+)
+def test_no_log_line_excuses_a_crash_by_a_signal(tmp_path, code, log, kind):
+    (tmp_path / "log.txt").write_text(log)
+    exits = Exits(during("a partition", (), tmp_path), exact=False)
+    exits.add("n1", exit_code=code)
+    assert [found.kind for found in exits.found] == [kind]
 
 
 def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
