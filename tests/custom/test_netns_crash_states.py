@@ -4,6 +4,7 @@ import subprocess
 import sys
 import tarfile
 from dataclasses import replace
+from importlib import import_module
 from io import BytesIO
 
 import pytest
@@ -232,6 +233,20 @@ def test_a_correct_store_survives_all_states_and_errors(search):
     assert figures(record)["tried"] > figures(record)["errors"] > 0
     additions = [call for call in record.history.operations if call.call.f == "add"]
     assert min(call.end - call.start for call in additions) > SLOW_SYNC_NS
+
+
+def test_a_slow_first_start_gives_later_starts_more_time(tmp_path, monkeypatch):
+    monkeypatch.setattr(import_module("harness.engine.conduct"), "STARTS_TO_RECOVER", 10_000)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE,), (START, READ)])
+    limits_s = []
+
+    async def explore(search, _is_over):
+        limits_s.append(search.server.run.plan.spec.recovery_timeout_s)
+
+    monkeypatch.setattr(runner.Search, "explore", explore)
+    spec = replace(spec_from(options(tmp_path, "none")), recovery_timeout_s=1)
+    run_quietly(prepare(spec), tmp_path / "runs")
+    assert limits_s[0] > 1
 
 
 def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):

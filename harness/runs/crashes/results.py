@@ -27,6 +27,9 @@ from harness.store.rehearsal import save_rehearsal
 from harness.store.run import RunFolder
 
 FEWEST_STATES = 10
+ENOUGH_STATES = 100
+"""A search that the user has asked for must try this many states, or all. Even a small store has
+about as many kinds of states, and a defect may show in only one of them."""
 MOST_UNDECIDED = 0.1
 """If a larger share of the states has no verdict, the run is inconclusive."""
 
@@ -108,7 +111,10 @@ def _summary(tally: Tally, listed: Value, *, is_named: bool) -> CheckResult:
         doubt = f"there was time for only {counted(tally.tried, 'crash state')}. Raise --time-limit"
     if not doubt and is_named and 2 * len(+tally.points) < len(tally.points):
         doubt = f"the search {reason}. Raise --time-limit, so that it reaches half of the points"
-    if not doubt and tally.tried + tally.skipped + undecided < tally.states:
+    is_complete = tally.tried + tally.skipped + undecided >= tally.states
+    if not (doubt or is_complete) and is_named and tally.tried < ENOUGH_STATES:
+        doubt = f"the search {reason}. Raise --time-limit, so that it tries {ENOUGH_STATES} states"
+    if not (doubt or is_complete):
         remarks.append("To try the other states, raise --time-limit.")
     figures = {
         "tried": tally.tried,

@@ -28,7 +28,7 @@ from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine.clients import Pace
-from harness.engine.conduct import Load, PreparedRun, provisioned, start
+from harness.engine.conduct import Load, PreparedRun, provisioned, start, with_time_to_recover
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.settings import ask_settings
@@ -127,7 +127,10 @@ class Runner:
     async def _set_up(self, server: Server) -> None:
         run, cluster, spec = self.run, server.cluster, self.run.plan.spec
         await server.disk.record(server.node)
+        began_ns = self.journal.now()
         await start(cluster, run.target, spec.ready_timeout_s, self.journal.note)
+        start_s = (self.journal.now() - began_ns) / SECOND
+        server.run = with_time_to_recover(run, start_s, self.journal.note)
         if isinstance(run.target, ChecksClient):
             await run.target.check_client(cluster)
         alone = run.rehearsal(cluster)

@@ -99,8 +99,10 @@ def test_a_failed_start_hides_no_loss_with_the_same_cause():
 @pytest.mark.parametrize(
     ("tried", "undecided", "reached", "is_named", "verdict"),
     [
-        (20, 2, 5, True, Verdict.VALID),
-        (20, 0, 4, True, Verdict.UNKNOWN),
+        (100, 10, 5, True, Verdict.VALID),
+        (100, 0, 4, True, Verdict.UNKNOWN),
+        (12, 0, 10, True, Verdict.UNKNOWN),
+        (99, 0, 10, True, Verdict.UNKNOWN),
         (20, 0, 4, False, Verdict.VALID),
         (20, 3, 5, False, Verdict.UNKNOWN),
         (9, 0, 9, False, Verdict.UNKNOWN),
@@ -108,5 +110,10 @@ def test_a_failed_start_hides_no_loss_with_the_same_cause():
 )
 def test_a_thin_search_has_no_verdict(tried, undecided, reached, is_named, verdict):
     points = Counter({str(point): int(point < reached) for point in range(10)})
-    tally = Tally(100, tried, undecided=["slow"] * undecided, points=points)
+    tally = Tally(635, tried, undecided=["slow"] * undecided, points=points)
     assert _summary(tally, (), is_named=is_named).verdict is verdict
+
+
+def test_a_small_search_has_a_verdict_if_it_is_complete():
+    tally = Tally(30, 30, points=Counter(a=20, b=10))
+    assert _summary(tally, (), is_named=True).verdict is Verdict.VALID
