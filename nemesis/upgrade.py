@@ -113,6 +113,7 @@ class Upgrade(Family):
     letter = "V"
     colour = "process"
     injection = UpgradeFault
+    only_default_services = True
     variants: Mapping[str, Variant] = {
         "rolling": Variant("every server in turn, and back later (the default with --compose)"),
         "forward": Variant("every server in turn, and never back (the default with --server)"),

@@ -9,6 +9,7 @@ from dataclasses import fields, replace
 from decimal import Decimal
 from pathlib import Path
 
+from harness.core.compose_paths import split_paths
 from harness.core.events import JudgedSoFar
 from harness.core.fault_names import fault_name
 from harness.core.faults import FaultRecord
@@ -217,6 +218,8 @@ def spec_command(spec: RunSpec) -> str:
             continue
         if declared.name == "nodes" and spec.names:
             value = ",".join(spec.names)
+        if declared.name == "compose" and spec.compose:
+            value = split_paths(spec.compose)
         if declared.name == "nemeses":
             value = spec.asked_nemeses
         if declared.name == "yes" or (declared.name == "nodes" and spec.hosts):

@@ -86,7 +86,7 @@ def _of_field(field: Field[Any]) -> dict[str, Any]:
         found = {"enum": list(option.choices)}
     elif field.name == "options":
         found = {"type": "object", "additionalProperties": {"type": "string"}}
-    elif kind == tuple[str, ...]:
+    elif kind == tuple[str, ...] or field.name == "compose":
         found = TEXTS
     elif kind == tuple[int, ...]:
         found = {"type": "array", "items": {"type": "integer", "minimum": 1}}

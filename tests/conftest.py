@@ -51,13 +51,13 @@ def unavailable(reason: str) -> NoReturn:
 def image() -> Iterator[str]:
     """An image with Python that exists without a registry. It is also in the variable ``BASE``."""
     from harness.core.errors import EnvironmentFailure
-    from harness.runtime.docker import compose, images
+    from harness.runtime.docker import compose_config, images
     from harness.runtime.docker.engine import Engine
     from tests.cli.commands import need
 
     need("docker")
     try:
-        compose.command()
+        compose_config.command()
     except EnvironmentFailure as error:
         unavailable(str(error))
     engine = Engine.connect()

@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from harness.cli.completion import complete
 from harness.cli.option_types import Promise, checked
+from harness.core.compose_paths import join_paths
 from harness.core.plan import Option
 from harness.runs.plan.options import FIELDS, TYPES, option_of, parse, texts
 
@@ -155,10 +156,11 @@ def spec_options(*chosen: str, **defaults: Any) -> Callable[[Command], Command]:
                 continue
             option = option_of(field)
             default = defaults.get(field.name, field.default)
+            is_list = field.name == "compose"
             command = click.option(
                 flag,
                 field.name,
-                default=(default or None) if option.choices else _typed(default),
+                default=(default or None) if option.choices or is_list else _typed(default),
                 show_default=bool(default),
                 help=option.help,
                 shell_complete=None if option.choices else complete,
@@ -186,6 +188,8 @@ def _kind(
     kind = TYPES[name]
     if name == "nodes" and not names_allowed:
         return {"type": click.IntRange(1, 9)}
+    if name == "compose":
+        return {"multiple": True, "callback": lambda _context, _option, paths: join_paths(paths)}
     if kind is bool:
         return {"is_flag": True}
     if option.choices:

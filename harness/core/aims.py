@@ -8,6 +8,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.fault_names import parse_fault
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
+from harness.core.services import Service, data_services
 from harness.core.traits import NemesisTraits
 
 EACH = "each"
@@ -16,14 +17,43 @@ NEEDS_DISKS = frozenset({"disk", "power", "io"})
 """Faults that are possible only if the harness provides the file system for the nodes' data."""
 TRAFFIC, FILES, CALLED = "traffic", "files", "called"
 """Conditions for ``FaultSpec.only_if``: the nodes talk to each other, write files, have clients."""
+LINKED, LED = "linked", "led"
+"""Further conditions: the nodes talk to any node, and no other service has all known leaders."""
+THROUGH_CLIENTS = ("answers", "snapshot")
+"""The capabilities of faults that need a client at the node."""
 
 Sides = tuple[tuple[str, ...], ...]
 
 
 def takes_turns(spec: RunSpec) -> bool:
     """Whether the harness chooses aims. Then the plan has more faults than the run has time for."""
-    has_each = any(parse_fault(name).aim == EACH for name in spec.nemeses)
-    return bool(spec.services and (spec.optional or has_each))
+    is_open = any(parse_fault(name).aim in ("", EACH) for name in spec.nemeses)
+    return bool(spec.services and is_open)
+
+
+def by_priority(spec: RunSpec) -> list[Service]:
+    """The services that clients call, then those that hold data, and then the others."""
+    holders = data_services(spec.services)
+    return sorted(
+        spec.services,
+        key=lambda service: (
+            not service.serves_clients,
+            service not in holders,
+            not service.nodes[1:],
+        ),
+    )
+
+
+def in_turn(spec: RunSpec) -> list[Service]:
+    """The services that a named fault without an aim hits, in order.
+
+    Those of ``--trusted`` are left out, unless they have all the data.
+    """
+    holders = data_services(spec.services)
+    spared = {*spec.trusted}
+    if all(service.name in spared for service in holders):
+        spared -= {service.name for service in holders}
+    return [service for service in by_priority(spec) if service.name not in spared]
 
 
 def sides_of(aim: str, nemesis: Nemesis, spec: RunSpec) -> Sides:

@@ -47,6 +47,8 @@ class FaultStep:
 
 AIM, VOTERS = "aimed_at", "quorum_of"
 """Keys in :attr:`FaultRecord.resolved`, if the fault has an aim or the system has services."""
+SPARES_DATA = "spares_data"
+"""A key in :attr:`FaultRecord.resolved`, if the fault is aimed only at services without data."""
 
 NOT_BACK = "not_back"
 """A key in the figures of :attr:`FaultRecord.healed`. Its value lists servers that do not serve.

@@ -67,7 +67,10 @@ class RunSpec:
         REFERENCE, "--target", "The system to test (harness list targets).", always=True
     )
     compose: str = _field(
-        "", "--compose", "A Compose file that starts your system. Needs --client or --sql."
+        "",
+        "--compose",
+        "A Compose file that starts your system. Repeat it to merge files. Needs --client or "
+        "--sql.",
     )
     data: tuple[str, ...] = _named(
         (),
@@ -251,7 +254,10 @@ class RunSpec:
         joined=True,
     )
     trusted: tuple[str, ...] = _named(
-        (), "--trusted", "Services whose disks are not tested, such as db,cache.", joined=True
+        (),
+        "--trusted",
+        "Services that get no disk faults and fewer other faults, such as db,cache.",
+        joined=True,
     )
     concurrency: int = _field(10, "--concurrency", "The number of clients.", least=1, most=500)
     client_processes: int = _named(

@@ -11,6 +11,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
@@ -75,7 +76,10 @@ def service_commands(server: str) -> dict[Service, str]:
         elif parts:
             parts[-1][1].append(word)
     _check([service for service, _ in parts])
-    return {service: shlex.join(words) for service, words in parts}
+    return {
+        replace(service, has_folder=any("{data}" in word for word in words)): shlex.join(words)
+        for service, words in parts
+    }
 
 
 def _check(services: list[Service]) -> None:

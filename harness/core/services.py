@@ -22,9 +22,13 @@ class Service:
     Attributes:
         serves_clients: whether clients call its nodes.
         trusted: whether its disks are left untested.
-        is_default: whether a named fault without an aim hits its nodes.
+        is_default: whether a planned fault without an aim hits its nodes.
         after: the services for which the harness waits before it starts this one.
         may_end: whether it may be a job that ends when its work is done.
+        has_folder: whether its nodes have a data folder.
+        runs_like: the first service with the same image and program. Empty if this is unknown.
+        ports: the ports on which its nodes listened after their start.
+        talks_to: the nodes with which its nodes exchanged packets after their start.
     """
 
     name: str
@@ -34,6 +38,15 @@ class Service:
     is_default: bool = True
     after: tuple[str, ...] = ()
     may_end: bool = False
+    has_folder: bool = False
+    runs_like: str = ""
+    ports: tuple[int, ...] = ()
+    talks_to: tuple[str, ...] = ()
+
+    @property
+    def may_hold_data(self) -> bool:
+        """Whether its nodes have a data folder, or talk to each other as replicas do."""
+        return self.has_folder or not {*self.nodes}.isdisjoint(self.talks_to)
 
 
 @runtime_checkable
@@ -66,6 +79,15 @@ def entry_nodes(services: Iterable[Service]) -> tuple[str, ...]:
     return tuple(node for service in services if service.serves_clients for node in service.nodes)
 
 
+def data_services(services: Collection[Service]) -> list[Service]:
+    """The services that hold the clients' data. All services if none shows a sign of data.
+
+    If clients call a service that has data, the others only help it, as coordinators do.
+    """
+    having = [service for service in services if service.may_hold_data]
+    return [service for service in having if service.serves_clients] or having or [*services]
+
+
 def services_of(cluster: Cluster) -> tuple[Service, ...]:
     """The services of a cluster. Its target has them, because it finds out which ones serve."""
     target = getattr(getattr(cluster, "request", None), "target", None)
@@ -79,7 +101,7 @@ def called_nodes(cluster: Cluster) -> tuple[str, ...]:
 
 def possible_jobs(cluster: Cluster) -> list[str]:
     """The nodes that may end when their work is done."""
-    return [service.nodes[0] for service in services_of(cluster) if service.may_end]
+    return [*service_names(service for service in services_of(cluster) if service.may_end)]
 
 
 async def open_ports(cluster: Cluster, node: str) -> set[int]:

@@ -94,6 +94,8 @@ class NemesisTraits(_Traits):
     """Whether the faults use :attr:`FaultContext.traffic` even if the target reports its leader."""
     link_variants: tuple[str, ...] = ()
     """The variants that obey a :attr:`FaultContext.aim` with two sides, the usual one first."""
+    only_default_services = False
+    """Whether its faults would not fit the programs of other services, unless they are aimed."""
     sees_all_services = False
     """Whether its faults get the whole cluster, and obey :attr:`FaultContext.aim` themselves."""
 

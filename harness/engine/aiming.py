@@ -14,12 +14,13 @@ from typing import Any, cast
 from harness.core import aims
 from harness.core.cluster import Cluster, CountsTraffic, Link
 from harness.core.errors import HarnessError
-from harness.core.faults import AIM, VOTERS, FaultSpec, Proof
+from harness.core.faults import AIM, SPARES_DATA, VOTERS, FaultSpec, Proof
 from harness.core.observations import Observations
 from harness.core.operators import operator_of
 from harness.core.plan import RunSpec
 from harness.core.power import tracker_of
 from harness.core.protocols import FaultContext, HasLeader, Nemesis, NodeStatus, Target
+from harness.core.services import data_services, service_names
 from harness.core.traits import NemesisTraits
 from harness.core.values import Value
 from harness.engine.views import view_of
@@ -93,7 +94,9 @@ class Aiming:
             return True
         sides = aims.sides_of(fault.aim, self.nemeses[fault.kind], self.spec)
         holds = {aims.TRAFFIC: self._talk(sides[0], sides[-1])}
+        holds[aims.LINKED] = self._talk(sides[0], self.cluster.nodes)
         holds[aims.CALLED] = self._is_called(sides[0])
+        holds[aims.LED] = not self.leaders or not self.leaders.isdisjoint(sides[0])
         if aims.FILES in fault.only_if and (disks := tracker_of(self.cluster)):
             holds[aims.FILES] = False
             with suppress(HarnessError):  # A container may have no data folder.
@@ -118,7 +121,21 @@ class Aiming:
         cluster = view_of(context.cluster, nodes=nodes)
         traffic = {link: count for link, count in context.traffic.items() if {*link} <= {*nodes}}
         context = replace(context, cluster=cluster, target=self._target(cluster), traffic=traffic)
-        return context, {AIM: fault.aim, VOTERS: self.voters(sides[0])}
+        facts: dict[str, Value] = {AIM: fault.aim, VOTERS: self.voters(sides[0])}
+        if self._spares_data(fault):
+            facts[SPARES_DATA] = True
+        return context, facts
+
+    def _spares_data(self, fault: FaultSpec) -> bool:
+        """Whether a fault is aimed only at services without the clients' data.
+
+        A fault that disturbs the clients' own calls tests the whole system.
+        """
+        if not (fault.aim and self.spec.services):
+            return False
+        holders = service_names(data_services(self.spec.services))
+        hits_data = not {*holders, *holders.values()}.isdisjoint(fault.aim.split("/"))
+        return not hits_data and self.nemeses[fault.kind].capability not in aims.THROUGH_CLIENTS
 
     def unless_idle(self, proof: Proof, context: FaultContext) -> Proof:
         """The proof of a fault, unless only its own probes may have crossed its link."""

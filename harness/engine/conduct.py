@@ -53,7 +53,7 @@ from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.launch import launch_all, leave_out_jobs
+from harness.engine.launch import launch_all, observe_services
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
 from harness.engine.process_watch import ProcessWatch, timing_logs
@@ -459,7 +459,7 @@ async def start(
         watch = group.create_task(_fail_if_server_exits(cluster))
         await await_ready(cluster, target, limit_s, note)
         watch.cancel()
-    await leave_out_jobs(cluster, target, limit_s, note)
+    await observe_services(cluster, target, limit_s, note)
     if disks := tracker_of(cluster):
         await disks.end_set_up(settled=settled)
     if isinstance(network := getattr(cluster, "network", None), SeesConnections):

@@ -147,13 +147,16 @@ class AdaptiveSchedule:
         named = Counter((name.family, name.aim) for name in map(parse_fault, spec.nemeses))
         planned = periods(schedule)
         starts = deque(period[0].at_ns for period in planned)
+        is_extended = False
         for whole in planned:
             period = [step for step in whole if not is_useful or await is_useful(step.fault)]
             if not period:
                 continue
             faults = (step.fault for step in period if step.fault.kind not in spec.optional)
             kinds = [(fault.kind, fault.aim) for fault in faults]
-            new = any(had[kind] < max(1, named[kind]) for kind in kinds)
+            new = any(
+                had[kind, aim] < max(1, named[kind, aim], named[kind, ""]) for kind, aim in kinds
+            )
             if ended_ns and (new or self.journal.now() + TAIL_NS < self.end_ns):
                 await self._write(self.nodes, ended_ns, "after the fault")
                 if self.repair and not await self.pause(0):
@@ -161,7 +164,11 @@ class AdaptiveSchedule:
             if await self.pause(0):
                 return
             at_ns = max(starts.popleft(), self.journal.now() + RECOVERED_NS)
-            if new or at_ns + TAIL_NS < self.end_ns:
+            is_late = at_ns + TAIL_NS >= self.end_ns
+            if new and is_late and takes_turns(spec) and not is_extended:
+                is_extended = True
+                self.journal.note("The load continues until each service has had each named fault.")
+            if new or not is_late:
                 await self._period(period, at_ns)
                 ended_ns = self.journal.now()
                 had.update(kinds)

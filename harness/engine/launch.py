@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import replace
 
-from harness.core.cluster import Cluster, ServerSpec
+from harness.core.cluster import Cluster, CountsTraffic, Link, ServerSpec
+from harness.core.errors import HarnessError, NodeFailure
 from harness.core.protocols import ExternalContainers, Target
-from harness.core.services import HasServices, open_ports, possible_jobs, services_of
+from harness.core.services import HasServices, Service, open_ports, possible_jobs, services_of
 from harness.core.tasks import task_group
 from harness.core.traits import ClusterTraits
 from harness.engine.recovery import WATCH_PERIOD_S, check_alive
@@ -17,6 +20,8 @@ SILENT_SHARE = 1 / 3
 """The share of ``--ready-timeout`` after which a server is taken for one that never listens."""
 JOB_SHARE = 1 / 10
 """The share for which a job may still run when the system is ready."""
+HEARTBEAT_S = 1.0
+"""How long packets are counted before the load. Most idle replicas send one in this time."""
 
 
 async def launch_all(
@@ -57,19 +62,61 @@ async def _listens(cluster: Cluster, node: str, limit_s: float) -> bool:
     return False
 
 
-async def leave_out_jobs(
+async def observe_services(
     cluster: Cluster, target: Target, limit_s: float, note: Callable[[str], None]
 ) -> None:
-    """Ends the set-up of services. Those that have done their work and ended are no nodes."""
+    """Ends the set-up of services, and records what each of them does.
+
+    Those that have done their work and ended are no nodes.
+
+    Raises:
+        NodeFailure: only some nodes of a service have ended.
+    """
     if not isinstance(target, HasServices):
         return
-    now, services = asyncio.get_running_loop().time, target.node_services
-    until = now() + JOB_SHARE * limit_s
+    links: Collection[Link] = ()
+    if len(target.node_services) > 1:
+        links = await _used_links(cluster)
+    await _await_jobs(cluster, JOB_SHARE * limit_s)
+    ClusterTraits.of(cluster).end_set_up()
+    running = []
+    for service in target.node_services:
+        ended = [node for node in service.nodes if node not in cluster.nodes]
+        if not ended:
+            running.append(await _observed(service, cluster, links))
+        elif len(ended) == len(service.nodes):
+            note(f"{service.name} has ended with exit code 0, so it is a job and gets no faults")
+        else:
+            raise NodeFailure(f"{ended[0]} does not run: it ended with exit code 0")
+    target.node_services = tuple(running)
+
+
+async def _await_jobs(cluster: Cluster, limit_s: float) -> None:
+    now = asyncio.get_running_loop().time
+    until = now() + limit_s
     for node in possible_jobs(cluster):
         while now() < until and node in cluster.nodes and not await open_ports(cluster, node):
             await check_alive(cluster, "does not start")
             await asyncio.sleep(WATCH_PERIOD_S)
-    ClusterTraits.of(cluster).end_set_up()
-    target.node_services = tuple(one for one in services if one.nodes[0] in cluster.nodes)
-    for job in (service for service in services if service not in target.node_services):
-        note(f"{job.name} has ended with exit code 0, so it is a job and gets no faults")
+
+
+async def _used_links(cluster: Cluster) -> list[Link]:
+    if isinstance(cluster.network, CountsTraffic):
+        with suppress(HarnessError, OSError, TimeoutError):  # The run may have no firewall.
+            packets = await cluster.network.traffic(HEARTBEAT_S)
+            return [link for link, count in packets.items() if count]
+    return []
+
+
+async def _observed(service: Service, cluster: Cluster, links: Collection[Link]) -> Service:
+    ports = set[int]()
+    for node in service.nodes:
+        ports |= await open_ports(cluster, node)
+    partners = {to for source, to in links if source in service.nodes}
+    partners |= {source for source, to in links if to in service.nodes}
+    return replace(
+        service,
+        may_end=service.may_end and not ports,
+        ports=tuple(sorted(ports)),
+        talks_to=tuple(sorted(partners)),
+    )

@@ -42,9 +42,9 @@ def shared_by_options(spec: RunSpec, runtime: str) -> str:
 
 def _in_compose_file(spec: RunSpec) -> Iterator[str]:
     """Each run has copies of volumes and folders, and its nodes publish no fixed ports."""
-    from harness.runtime.docker import bind_mounts, compose
+    from harness.runtime.docker import bind_mounts, compose, compose_config
 
-    file = compose.read(spec.compose, spec.names)
+    file = compose_config.read(spec.compose, spec.names)
     nodes = compose.nodes(file, spec.names)
     for name, network in (file.get("networks") or {}).items():
         if network and (network.get("external") or network.get("driver", "bridge") != "bridge"):

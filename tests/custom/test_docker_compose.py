@@ -23,7 +23,7 @@ from harness.core.errors import EnvironmentFailure
 from harness.core.operations import Call
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
-from harness.runtime.docker import compose
+from harness.runtime.docker import compose_config
 from tests.cli.commands import harness as run_command
 from tests.custom.compose_files import docker, inside, left_over, node, state_of, write
 from tests.custom.redirected_store import Store, get
@@ -44,7 +44,7 @@ def long_lease(monkeypatch):
 @contextmanager
 def own_stack(file):
     """Runs the file as the user's own project."""
-    command = [*compose.command(), "-p", PROJECT, "-f", file]
+    command = [*compose_config.command(), "-p", PROJECT, "-f", file]
     try:
         subprocess.run([*command, "up", "-d"], check=True, capture_output=True)
         yield
@@ -117,7 +117,9 @@ def test_the_users_folder_stays_the_same_and_nothing_is_left(image, tmp_path):
 @pytest.mark.soak
 def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, tmp_path):
     ends = {"image": image, "command": ["python3", "-c", "print('done')"]}
-    file = write(tmp_path, {"b": node(image, "b"), "c": ends, "init": {**ends, "command": "cat x"}})
+    file = write(
+        tmp_path, {"b": node(image, "b"), "c": ends, "init": {**ends, "command": "cat init"}}
+    )
     with pytest.raises(harness.EnvironmentFailure) as raised:
         asyncio.run(harness.cluster(compose=file, client=Store).__aenter__())
     assert str(raised.value).startswith("c does not ")
@@ -128,7 +130,9 @@ def test_a_node_that_ends_is_reported_with_the_option_that_chooses_nodes(image, 
 
 @pytest.mark.soak
 def test_sentinels_stay_with_the_majority(image, tmp_path):
-    file = write(tmp_path, {it: node(image, it) for it in ("a", "b", "sentinel")})
+    services = {it: node(image, it) for it in ("a", "b", "sentinel")}
+    services["sentinel"]["command"].append("--sentinel")
+    file = write(tmp_path, services)
 
     async def story():
         async with harness.cluster(compose=file, client=Store) as cluster:

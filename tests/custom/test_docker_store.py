@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.runtime.docker import compose
+from harness.runtime.docker import compose_config
 from harness.runtime.docker.engine import Engine
 from harness.store import load_run
 from harness.store.node_logs import read_logs
@@ -35,7 +35,7 @@ def engine(image: str) -> Iterator[Engine]:
 
 def compose_store(*words: str) -> None:
     file = str(STORE / "docker-compose.yml")
-    subprocess.run([*compose.command(), "-p", PROJECT, "-f", file, *words], check=True)
+    subprocess.run([*compose_config.command(), "-p", PROJECT, "-f", file, *words], check=True)
 
 
 def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from urllib.request import urlopen
 import pytest
 
 import harness
+from harness.core.faults import AIM
 from harness.core.services import called_nodes
 from harness.runs.plan.prepare import plan_of, prepare_again
 from harness.store.load import load_run
@@ -73,6 +74,8 @@ def test_the_entry_is_found_and_stored(tmp_path):
     record = run(tmp_path, services=SERVICES, runtime="netns")
     assert {call.node for call in record.history.operations} == {"api1", "api2"}
     assert json.loads((record.folder / "plan.json").read_text())["version"] == 2
+    ports = {service.name: service.ports for service in record.plan.spec.services}
+    assert ports == {"other": (8000,), "api": (8000,), "db": (9000,), "worker": ()}
     again = prepare_again(plan_of(record)).plan
     assert (len(again.nodes), again.called_nodes) == (11, ("api1", "api2"))
 
@@ -124,3 +127,43 @@ def test_a_compose_file_has_replicas_jobs_networks_and_restarts(image, tmp_path)
     assert {*record.plan.nodes} == {"db", "api1", "api2", "worker1", "worker2"}
     assert record.plan.called_nodes == ("api1", "api2")
     assert [one.name for one in record.plan.spec.services if not one.trusted] == ["db"]
+
+
+def stack(image, folder, **scripts):
+    """A Compose file whose containers differ only in a variable."""
+    services = {
+        name.replace("_", "-"): {
+            "image": image,
+            "command": ["sh", "-c", 'eval "$$SCRIPT"'],
+            "environment": {"SCRIPT": script},
+            "volumes": [f"{service_node.__file__}:/node.py:ro"],
+        }
+        for name, script in scripts.items()
+    }
+    file = folder / "compose.yml"
+    file.write_text(json.dumps({"services": services}))
+    return file
+
+
+VOTER = "cd /tmp; exec python3 /node.py {} bootstrap:8000".format
+VOTERS = {"bootstrap": VOTER("leader"), "db1": VOTER("follower"), "db2": VOTER("follower")}
+
+
+@pytest.mark.docker
+@pytest.mark.soak
+def test_what_a_container_does_makes_it_a_voter_or_a_job(image, tmp_path):
+    file = stack(image, tmp_path, **VOTERS, server1="true", server2="true")
+    plan = run(tmp_path, compose=file).plan
+    assert (sorted(plan.nodes), plan.spec.services) == (["bootstrap", "db1", "db2"], ())
+
+
+@pytest.mark.docker
+@pytest.mark.soak
+def test_faults_begin_at_the_stores_although_other_services_have_more_nodes(image, tmp_path):
+    helpers = {f"keeper{number}": "exec python3 /node.py db" for number in range(4)}
+    file = stack(image, tmp_path, **helpers, **VOTERS)
+    record = run(tmp_path, compose=file, nemesis="pause:one", time_limit=6)
+    assert [*dict.fromkeys(fault.resolved[AIM] for fault in record.faults)][:2] == ["db", "keeper"]
+    ending = run(tmp_path, compose=file, nemesis="pause@keeper", time_limit=6).ending
+    assert ending.exit_code == 4
+    assert "no fault reached a service that holds data (db)" in " ".join(ending.adequacy.reasons)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.runtime.docker import compose
+from harness.runtime.docker import compose_config
 from harness.store import load_run
 from tests.cli.commands import ROOT, SLOW_START, harness_process, need
 from tests.packages import need_file
@@ -65,7 +65,7 @@ def test_in_docker_a_compose_file_is_started_anew(compose_file, tmp_path):
 @pytest.mark.docker
 def test_in_docker_running_containers_are_reached_again(compose_file, tmp_path):
     project = f"quorum-test-{os.getpid()}"
-    command = [*compose.command(), "-p", project, "-f", compose_file]
+    command = [*compose_config.command(), "-p", project, "-f", compose_file]
     try:
         subprocess.run([*command, "up", "-d"], check=True)
         assert_played("--containers", f"com.docker.compose.project={project}", cwd=tmp_path)

@@ -12,14 +12,14 @@ from itertools import permutations, zip_longest
 
 from harness.analysis.reachability import cut_links
 from harness.checker.anomalies.results import counted
-from harness.core.aims import EACH
+from harness.core.aims import EACH, takes_turns
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
 from harness.core.fault_names import parse_fault
-from harness.core.faults import AIM, Effect, FaultRecord
+from harness.core.faults import AIM, SPARES_DATA, Effect, FaultRecord
 from harness.core.operations import History, Operation, Outcome, is_answer
 from harness.core.plan import RunSpec
 from harness.core.run import Adequacy, RunRecord
-from harness.core.services import Service, service_names
+from harness.core.services import Service, data_services, service_names
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
 from harness.histories.guesses.statuses import Status, status_of
@@ -80,7 +80,12 @@ def adequacy(record: RunRecord) -> Adequacy:
     if record.noticed is not None and record.noticed.stopped:
         # The live check ended the run because of a violation, so enough was tested.
         return Adequacy((), figures)
-    return Adequacy((*_about_history(record, figures), *_about_faults(record, figures)), figures)
+    reasons = (
+        *_about_history(record, figures),
+        *_about_faults(record, figures),
+        *_about_services(record),
+    )
+    return Adequacy(reasons, figures)
 
 
 def _about_history(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
@@ -168,6 +173,28 @@ def _about_faults(record: RunRecord, figures: dict[str, int]) -> Iterator[str]:
         few_words = few(figures["ok_after"])
         least = f", fewer than {spec.min_ok_after:,}" if spec.min_ok_after > 1 else ""
         yield f"{few_words} succeeded after the last fault{least}"
+
+
+def _about_services(record: RunRecord) -> Iterator[str]:
+    """Faults at other services say little about a store, such as those at its coordinators.
+
+    If clients call a service without data, the programs in front of the data are under test, too.
+    So the user may aim all faults at them.
+    """
+    effective = [fault for fault in record.faults if fault.took_effect.holds]
+    if not (record.plan and record.plan.follows and effective):
+        return
+    if not all(fault.resolved.get(SPARES_DATA) for fault in effective):
+        return
+    spec = record.plan.spec
+    holders = data_services(spec.services)
+    is_store = any(one.serves_clients and one.name not in spec.trusted for one in holders)
+    if is_store or takes_turns(spec):
+        names = ", ".join(service.name for service in holders)
+        yield (
+            f"no fault reached a service that holds data ({names}). Add a fault such as "
+            f"kill@{holders[0].name}"
+        )
 
 
 def _untested(record: RunRecord, faults: Sequence[FaultRecord]) -> set[str]:

@@ -7,17 +7,26 @@ from dataclasses import replace
 from itertools import combinations
 from random import Random
 
-from harness.core.aims import CALLED, EACH, FILES, NEEDS_DISKS, TRAFFIC, nodes_of, sides_of
+from harness.core.aims import (
+    CALLED,
+    EACH,
+    FILES,
+    LED,
+    LINKED,
+    NEEDS_DISKS,
+    THROUGH_CLIENTS,
+    TRAFFIC,
+    in_turn,
+    nodes_of,
+    sides_of,
+)
 from harness.core.errors import UsageError
-from harness.core.fault_names import FaultName, fault_name
+from harness.core.fault_names import FaultName, fault_name, parse_fault
 from harness.core.faults import FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis, capability_of
 from harness.core.traits import NemesisTraits
 from harness.nemesis.ranked import DRAWN_FOR_NS
-
-THROUGH_CLIENTS = ("answers", "snapshot")
-"""The capabilities of faults that need a client at the node."""
 
 
 def plan_aimed(
@@ -50,6 +59,8 @@ def plan_aimed(
             )
     steps = nemesis.plan(rng, nodes, load_ns, variant, spec.intensity)
     only_if = conditions(nemesis, variant) if name.aim and str(name) not in spec.nemeses else ()
+    if only_if and "/" not in name.aim and _is_named_without_aim(name.family, spec):
+        only_if = _in_turn_conditions(only_if, traits)
     return tuple(
         replace(step, fault=replace(step.fault, aim=name.aim, only_if=only_if)) for step in steps
     )
@@ -66,22 +77,52 @@ def conditions(nemesis: Nemesis, variant: str | None = None) -> tuple[str, ...]:
     return tuple(filter(needed.get, needed))
 
 
-def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:
-    """The aims among which a fault takes turns. If none fits, planning the result says why.
+def _is_named_without_aim(family: str, spec: RunSpec) -> bool:
+    named = (parse_fault(fault) for fault in spec.nemeses if fault not in spec.optional)
+    return any(name.family == family and not name.aim for name in named)
 
-    A fault without an aim gets one service at a time if it counts on a majority.
+
+def _in_turn_conditions(usual: tuple[str, ...], traits: NemesisTraits) -> tuple[str, ...]:
+    """If the nodes of a service do not talk to each other, a fault of links cuts one off."""
+    if traits.link_variants:
+        return (LINKED,)
+    return (*usual, LED) if TRAFFIC in usual else usual
+
+
+def spread(nemesis: Nemesis, name: FaultName, spec: RunSpec) -> list[FaultName]:
+    """The aims among which a fault takes turns, in order.
+
+    If none fits, planning the result says why.
     """
-    traits, aims = NemesisTraits.of(nemesis), list[str]()
-    if name.aim == EACH:
-        aims = [service.name for service in spec.services]
-        if traits.link_variants:
-            groups = [service.name for service in spec.services if len(service.nodes) > 1]
-            aims = [*map("/".join, combinations(aims, 2)), *groups]
-    elif not name.aim and (traits.least_nodes > 2 or nemesis.capability == "disk"):
-        aims = [service.name for service in spec.services if service.is_default]
-    names, fitting = [name._replace(aim=aim) for aim in aims], []
+    aims = _each(nemesis, spec) if name.aim == EACH else [name.aim]
+    if not name.aim and spec.services:
+        aims = _without_aim(nemesis, spec)
+    names = [name._replace(aim=aim) for aim in aims] or [name]
+    if names == [name]:
+        return names
+    fitting = []
     for aimed in names:
         with suppress(UsageError):
             plan_aimed(nemesis, aimed, spec, Random(0), DRAWN_FOR_NS)
             fitting.append(aimed)
-    return fitting or names[:1] or [name]
+    return fitting or names[:1]
+
+
+def _each(nemesis: Nemesis, spec: RunSpec) -> list[str]:
+    names = [service.name for service in spec.services]
+    if not NemesisTraits.of(nemesis).link_variants:
+        return names
+    groups = [service.name for service in spec.services if len(service.nodes) > 1]
+    return [*map("/".join, combinations(names, 2)), *groups]
+
+
+def _without_aim(nemesis: Nemesis, spec: RunSpec) -> list[str]:
+    """Each service, and then the default ones together, unless the fault counts on a majority."""
+    traits = NemesisTraits.of(nemesis)
+    if traits.sees_all_services or traits.only_default_services:
+        return [""]
+    aims = [service.name for service in in_turn(spec)]
+    needs_majority = traits.least_nodes > 2 or nemesis.capability == "disk"
+    if sum(service.is_default for service in spec.services) > 1 and not needs_majority:
+        aims.append("")
+    return aims

@@ -16,7 +16,7 @@ from harness.core.rng import derive
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.planner import fault_time, log_uniform
 from harness.runs.plan.plugins import variant_of
-from harness.runs.plan.variants import turns_of
+from harness.runs.plan.variants import aimed_names, turns_of
 
 ROOM_MS = 600
 """A branch needs this much time before the end of the faults."""
@@ -108,7 +108,7 @@ def _at_branch(
         free_ns[step.fault.kind] = end_ns + SHORTEST_NS
         numbers[step.fault.kind] += 1
         yield replace(step, duration_ns=end_ns - step.at_ns)
-    for name, turns in turns_of(spec, nemeses).items():
+    for name, turns in turns_of(aimed_names(spec, nemeses), spec, nemeses).items():
         steps = turns.plan(rng, load_ns, turns.label)
         is_added = name == variant_of(branch.added or "")[0]
         first_ns = soon(100) if is_added else soon(100) + rng.randrange(SECOND)

@@ -13,6 +13,7 @@ from itertools import chain, product, starmap
 from pathlib import Path
 from typing import Any
 
+from harness.core.compose_paths import join_paths, split_paths
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, not_too_deep
 from harness.core.errors import UsageError, unknown
 from harness.core.plan import REFERENCE, RunSpec
@@ -164,7 +165,8 @@ def _system(options: Mapping[str, Any]) -> dict[str, str]:
     if re.search(r"(?<!\$)\{(?!data\})", found.get("sql", "")) or found.keys() & {*STARTS}:
         found.pop("sql", None)  # The URL is only the way to call the nodes.
     if "compose" in found:
-        found["compose"] = str(Path(found["compose"]).resolve())
+        paths = split_paths(join_paths(texts(options["compose"], joined=False)))
+        found["compose"] = join_paths(str(Path(path).resolve()) for path in paths)
     return found
 
 
@@ -284,7 +286,9 @@ def _options(entries: Iterable[tuple[str, Any]], path: Path) -> Iterator[tuple[s
         if key not in KEYS:
             raise UsageError(f"{path}: {unknown('key', key, [*KEYS, 'services'])}")
         is_path = key in PATHS or (KEYS[key] == "embedded" and plugins.names_a_class(str(value)))
-        if is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
+        if KEYS[key] == "compose" and isinstance(value, list):
+            value = join_paths(str(path.parent / str(file)) for file in value)
+        elif is_path or (KEYS[key] == "workload" and names_an_application(str(value))):
             value = str(path.parent / str(value))
         elif KEYS[key] in OF_THE_COMMAND:
             value = str(value)  # The command parses it like an argument.

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from os.path import lexists, normpath
 from pathlib import Path
 
+from harness.core.compose_paths import join_paths, split_paths
 from harness.core.plan import RunSpec
 from harness.runs.plan.plugins import names_a_class, names_an_application
 
@@ -81,7 +82,7 @@ class Move:
 def _with_system(spec: RunSpec, change: Callable[[str], str]) -> RunSpec:
     return replace(
         spec,
-        compose=spec.compose and change(spec.compose),
+        compose=join_paths(map(change, split_paths(spec.compose))),
         kubernetes=spec.kubernetes and change(spec.kubernetes),
         ssh=_command(spec.ssh, change),
         kubectl=_command(spec.kubectl, change),

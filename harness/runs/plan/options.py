@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, get_type_hints
 
 from harness.core.application import is_application
+from harness.core.compose_paths import join_paths
 from harness.core.errors import UsageError, unknown
 from harness.core.isolation import OTHER_NAMES
 from harness.core.plan import Option, RunSpec
@@ -139,6 +140,8 @@ def parse(field: Field[Any], value: Any) -> Any:
     option, kind = option_of(field), TYPES[field.name]
     if field.name == "nodes" and not _is_number(value):
         return _node_names(value)
+    if field.name == "compose" and isinstance(value, list | tuple):
+        return join_paths(_text(path, option) for path in value)
     if field.name == "promise":
         return _text(OTHER_NAMES.get(str(value), value), option)
     if kind is bool:

@@ -19,6 +19,7 @@ from harness.core.points import searches_states
 from harness.core.protocols import Client, Nemesis, Target, Workload
 from harness.core.rng import derive
 from harness.core.run import RunRecord
+from harness.core.services import service_names
 from harness.core.traits import NemesisTraits, TargetTraits, WorkloadTraits
 from harness.engine import PreparedRun
 from harness.engine.clients import MakeClient
@@ -48,6 +49,8 @@ class SystemRun(PreparedRun):
 
     system: System
     processes: int = 1
+    is_stored: bool = False
+    """Whether the plan is that of an earlier run."""
     _elsewhere: list[MakeClient] = field(default_factory=list, init=False)
     """Makes clients in other processes, while these run."""
 
@@ -56,6 +59,13 @@ class SystemRun(PreparedRun):
 
     def as_started(self) -> SystemRun:
         old, target = self.plan, cast(CustomTarget, self.target)
+        if (
+            self.is_stored
+            and old.spec.entry
+            and {*service_names(target.node_services)} == {*old.nodes}
+        ):
+            target.node_services = old.spec.services  # The earlier run has observed them.
+            return self
         if not old.spec.services or (spec := as_found(old.spec, target.node_services)) == old.spec:
             return self
         target.node_services = spec.services
@@ -179,7 +189,14 @@ def prepare_on(system: System, spec: RunSpec, stored: Plan | None = None) -> Sys
     if system.application and system.keeps_data:
         workload = with_fresh_numbers(workload, system.application)
     return SystemRun(
-        plan, system.runtime, system.target, workload, nemeses, system=system, processes=processes
+        plan,
+        system.runtime,
+        system.target,
+        workload,
+        nemeses,
+        system=system,
+        processes=processes,
+        is_stored=stored is not None,
     )
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from harness.core.aims import takes_turns
+from harness.core.aims import nodes_of, sides_of, takes_turns
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import fault_name
+from harness.core.fault_names import FaultName, fault_name
 from harness.core.faults import FaultStep
 from harness.core.payloads import SMALL
 from harness.core.plan import RunSpec
@@ -23,7 +23,7 @@ from harness.runs.plan import plugins
 from harness.runs.plan.branches import before, branched
 from harness.runs.plan.plugins import variant_of
 from harness.runs.plan.service_turns import ServiceTurns
-from harness.runs.plan.variants import turns_of
+from harness.runs.plan.variants import aimed_names, turns_of
 from harness.runs.plan.workload import filling_share, workload_kind
 
 
@@ -73,11 +73,21 @@ def make_schedule(
             )
         later_ns, early = round(spec.filling_s * SECOND), make_schedule(rest, nemeses, refusal)
         return tuple(replace(step, at_ns=step.at_ns + later_ns) for step in early)
+    timetable = partial(_timetable, nemeses=nemeses, refusal=refusal)
     if takes_turns(spec):
-        alone = partial(make_schedule, nemeses=nemeses, refusal=refusal)
-        return ServiceTurns(spec, nemeses, derive(spec.seed, "schedule"), alone).schedule()
+        return ServiceTurns(spec, nemeses, derive(spec.seed, "schedule"), timetable).schedule()
+    return timetable(spec, aimed_names(spec, nemeses))
+
+
+def _timetable(
+    spec: RunSpec,
+    names: Sequence[FaultName],
+    nemeses: Mapping[str, Nemesis],
+    refusal: Callable[[str], str | None],
+) -> tuple[FaultStep, ...]:
+    """Fills the load with these faults."""
     load_ns = round(spec.time_limit_s * SECOND)
-    turns = turns_of(spec, nemeses)
+    turns = turns_of(names, spec, nemeses)
     variants = {name: turns[name].label for name in turns}
     streams = {name: derive(spec.seed, f"nemesis/{name}") for name in variants}
 
@@ -102,8 +112,10 @@ def make_schedule(
         favoured = WorkloadTraits.of(workload_kind(spec)).strong_faults
         steps = ranked(rng, shared, nemeses, spec, short, is_possible, favoured)
     else:
-        default = sum(len(service.nodes) for service in spec.services if service.is_default)
-        steps = combined(rng, shared, plan, load_ns, default or len(spec.node_names), nemeses)
+        nemesis = nemeses[names[0].family]
+        nodes = nodes_of(sides_of(names[0].aim, nemesis, spec), nemesis, spec)
+        size = len(nodes if spec.services else spec.node_names)
+        steps = combined(rng, shared, plan, load_ns, size, nemeses)
     own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
     steps = thinned(rng, (*steps, *own), spec.intensity) if own else steps
     for name, stream in streams.items():

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from harness.core.aims import in_turn
 from harness.core.errors import UsageError, unknown
+from harness.core.fault_names import parse_fault
 from harness.core.plan import FLAGS, RunSpec
 from harness.core.service_commands import as_server
-from harness.core.services import Service, service_names
+from harness.core.services import Service, data_services, service_names
 
 
 def with_server(options: Mapping[str, Any], key: str = "server") -> dict[str, Any]:
@@ -33,12 +35,19 @@ def with_services(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
     for option in ("entry", "trusted"):
         for name in (name for name in getattr(spec, option) if name not in known):
             raise UsageError(f"{FLAGS[option]}: {unknown('service', name, known)}")
-    entry, names = spec.entry or known, tuple(service_names(services))
-    trusted = {*spec.trusted, *(service.name for service in services if service.trusted)}
+    return _marked(spec, services)
+
+
+def _marked(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
     marked = tuple(
-        replace(service, serves_clients=service.name in entry, trusted=service.name in trusted)
+        replace(
+            service,
+            serves_clients=service.name in spec.entry or not spec.entry,
+            trusted=service.name in spec.trusted or service.trusted,
+        )
         for service in services
     )
+    names = tuple(service_names(services))
     return replace(spec, services=marked, names=names, nodes=len(names))
 
 
@@ -46,15 +55,64 @@ def as_found(spec: RunSpec, services: Sequence[Service]) -> RunSpec:
     """The options with the services as their start has shown them."""
     if len(spec.services) < 2:
         return spec
-    is_named = spec.entry or spec.trusted or any("@" in fault for fault in spec.nemeses)
-    are_alike = len(services) == 1 or all(
+    aims = {name for fault in spec.nemeses for name in parse_fault(fault).aim.split("/") if name}
+    joined = _joined(services, {*aims, *spec.trusted})
+    are_alike = len(joined) == 1 or all(
         service.serves_clients and service.is_default and service.nodes == (service.name,)
         for service in services
     )
-    if spec.compose and are_alike and not is_named:  # The nodes are one cluster after all.
-        return replace(with_services(spec, services), services=())
+    if spec.compose and are_alike and not (spec.entry or spec.trusted or aims):
+        return replace(_marked(spec, services), services=())  # They are one cluster after all.
     entry = tuple(service.name for service in services if service.serves_clients)
-    return with_services(replace(spec, entry=spec.entry or entry), services)
+    spec = _marked(replace(spec, entry=spec.entry or entry), joined)
+    return replace(spec, services=_with_default(spec))
+
+
+def _joined(services: Sequence[Service], named: Collection[str]) -> list[Service]:
+    """Adds each single node to the service whose peer it is, unless the user has named the node.
+
+    Of several such services, it joins the one whose ports differ least from its own.
+    """
+    found = {service.name: service for service in services}
+    order = service_names(services)
+    # The last ones go first, so that single nodes get the name of the first one.
+    for name in reversed([service.name for service in services if service.name not in named]):
+        single = found[name]
+        peers = [
+            other
+            for other in found.values()
+            if _is_peer(single, other) and (len(other.nodes) > 1 or other.name not in named)
+        ]
+        if len(single.nodes) == 1 and peers:
+            group = min(peers, key=lambda other: len({*other.ports} ^ {*single.ports}))
+            found[group.name] = replace(
+                group,
+                nodes=tuple(node for node in order if node in (*group.nodes, name)),
+                has_folder=group.has_folder or single.has_folder,
+                trusted=group.trusted or single.trusted,
+                talks_to=tuple(sorted({*group.talks_to, *single.talks_to})),
+            )
+            del found[name]
+    return [*found.values()]
+
+
+def _is_peer(single: Service, other: Service) -> bool:
+    """Whether a node runs the same program as a service, on the same port, and talks to it."""
+    is_same = bool(single.runs_like) and single.runs_like == other.runs_like
+    shares_port = not {*single.ports}.isdisjoint(other.ports)
+    talks = not {*single.talks_to}.isdisjoint(other.nodes)
+    is_called_alike = single.serves_clients == other.serves_clients
+    return is_same and shares_port and talks and is_called_alike
+
+
+def _with_default(spec: RunSpec) -> tuple[Service, ...]:
+    """Before the start, the default services were a guess from the number of their nodes."""
+    default = [service for service in spec.services if service.is_default]
+    stores = [service for service in data_services(spec.services) if service.serves_clients]
+    if stores and not any(service.serves_clients for service in default):
+        default = stores
+    default = [service for service in default if service in in_turn(spec)] or default
+    return tuple(replace(service, is_default=service in default) for service in spec.services)
 
 
 def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
@@ -64,7 +122,8 @@ def service_notes(spec: RunSpec, nodes: Sequence[str]) -> Iterator[str]:
         f"{service.name} ({' '.join(service.nodes)})" if service.nodes[1:] else service.name
         for service in services
     )
-    if len(default := [one.name for one in services if one.is_default]) < len(services):
-        yield f"a named fault hits {', '.join(default)} (aim it with FAULT@SERVICE)"
+    named = (parse_fault(fault) for fault in spec.asked_nemeses if fault != "all")
+    if len(in_turn(spec)) > 1 and not all(name.aim for name in named):
+        yield "a named fault hits each service in turn (narrow it with FAULT@SERVICE or --trusted)"
     if diskless := [one.name for one in services if one.trusted and one.name not in spec.trusted]:
-        yield f"trusted, because they have no data folder: {', '.join(diskless)} (see --data)"
+        yield f"no data folder, and so no disk faults: {', '.join(diskless)} (see --data)"

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.core.compose_paths import first_path
 from harness.core.errors import UsageError
 from harness.core.plan import REFERENCE, RunSpec
 from harness.core.service_commands import service_commands
@@ -34,7 +35,7 @@ def system_name(spec: RunSpec) -> str:
 
 def _candidates(spec: RunSpec) -> Iterator[str]:
     if spec.compose:
-        yield from _folders(Path(spec.compose).resolve())
+        yield from _folders(first_path(spec.compose).resolve())
     elif spec.kubernetes.lower().endswith((".yaml", ".yml", ".json")) or spec.pid_file:
         yield Path(spec.kubernetes or spec.pid_file).stem
     elif spec.kubernetes or spec.unit:

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from string import Template
 
+from harness.core.compose_paths import first_path, split_paths, with_override
 from harness.core.files import is_private
 from harness.core.plan import RunSpec
 from harness.core.setup import CLIENT, SERVER, Source
@@ -98,9 +99,12 @@ def learn_secrets(spec: RunSpec) -> tuple[list[File], Redactor]:
 def files_of(spec: RunSpec) -> list[File]:
     """The files of the servers, and then those of the client."""
     commands = (spec.server, spec.upgrade, spec.rejoin, spec.maelstrom)
-    servers = [it for option in (spec.compose, spec.kubernetes, *commands) for it in _named(option)]
+    servers = [it for option in (spec.kubernetes, *commands) for it in _named(option)]
     if spec.compose:
-        servers += [Path(spec.compose).parent / it for it in (".env", "Dockerfile")]
+        servers[:0] = [
+            Path(file) for path in split_paths(spec.compose) for file in with_override(path)
+        ]
+        servers += [first_path(spec.compose).parent / it for it in (".env", "Dockerfile")]
     clients = [
         it for option in (spec.client, spec.workload, *spec.plugins) for it in _named(option)
     ]

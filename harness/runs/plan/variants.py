@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import cycle
 from random import Random
@@ -24,7 +24,8 @@ class Turns:
         self._nemesis, self._variants, self._spec = nemesis, variants, spec
         self._turns = cycle(variants)
         sides = sides_of(variants[0].aim, nemesis, spec)
-        is_plain = len(variants) == 1 and not variants[0].aim and len(sides) < 2
+        is_aimed = variants[0].aim and str(variants[0]) in spec.nemeses
+        is_plain = len(variants) == 1 and not is_aimed and len(sides) < 2
         self.label = variants[0].variant if is_plain else ",".join(map(str, variants))
         """The only variant, or a text that equals no variant. So schedules prefer none."""
 
@@ -60,9 +61,17 @@ class Turns:
         return tuple(numbered(sorted(steps, key=lambda step: step.at_ns)))
 
 
-def turns_of(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> dict[str, Turns]:
-    """The turns of each nemesis of a run, by its name."""
+def aimed_names(spec: RunSpec, nemeses: Mapping[str, Nemesis]) -> list[FaultName]:
+    """The faults of a run, each with all aims among which it takes turns."""
+    names = map(parse_fault, spec.nemeses)
+    return [aimed for name in names for aimed in spread(nemeses[name.family], name, spec)]
+
+
+def turns_of(
+    names: Iterable[FaultName], spec: RunSpec, nemeses: Mapping[str, Nemesis]
+) -> dict[str, Turns]:
+    """The turns of each nemesis of these faults, by its name."""
     named: dict[str, list[FaultName]] = {}
-    for name in map(parse_fault, spec.nemeses):
-        named.setdefault(name.family, []).extend(spread(nemeses[name.family], name, spec))
+    for name in names:
+        named.setdefault(name.family, []).append(name)
     return {name: Turns(nemeses[name], variants, spec) for name, variants in named.items()}

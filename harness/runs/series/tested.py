@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness import __version__
+from harness.core.compose_paths import split_paths, with_override
 from harness.core.errors import UsageError
 from harness.core.plan import RunSpec
 from harness.runs.plan.plugins import names_an_application
@@ -50,7 +51,8 @@ def _changes(config: Path, out: Path) -> Iterator[bytes]:
 
 def _named_files(spec: RunSpec) -> Iterator[Path]:
     """Yields the words of the options that may be files. git may ignore such a file."""
-    words = [spec.compose, spec.kubernetes, spec.client.partition(":")[0], *spec.plugins]
+    words = [file for path in split_paths(spec.compose) for file in with_override(path)]
+    words += [spec.kubernetes, spec.client.partition(":")[0], *spec.plugins]
     words += [spec.workload.partition(":")[0]] if names_an_application(spec.workload) else []
     for command in (spec.server, spec.upgrade, spec.rejoin, spec.maelstrom, spec.client):
         with suppress(UsageError):  # The option is not set, or is a path instead of a command.

@@ -15,7 +15,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from harness.agent.disk.copies import MAX_BYTES, MAX_FILES
-from harness.runtime.docker.compose import File
+from harness.runtime.docker.compose_config import File
 from harness.runtime.transport import Agent
 
 COPIES = "/copies"

@@ -1,7 +1,7 @@
 """Adapts a user's Compose file for one run.
 
-The user's file stays as it is. ``docker compose config`` prints its content with all variables and
-references resolved. The adapted content is written to a new file in the run's folder.
+The user's files stay as they are. :mod:`.compose_config` reads them, and the adapted content is
+written to a new file in the run's folder.
 
 These are the main changes:
 
@@ -18,86 +18,27 @@ import asyncio
 import json
 import re
 import shlex
-import shutil
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, TypeAlias
+from typing import Any
 
 from harness.agent.disk.copies import with_moved_addresses
-from harness.core.children import Child, last_lines
+from harness.core.children import Child
 from harness.core.cluster import ServerSpec
-from harness.core.depth import TOO_DEEP, not_too_deep
-from harness.core.errors import EnvironmentFailure, UsageError, unknown
+from harness.core.compose_paths import first_path
+from harness.core.errors import UsageError, unknown
 from harness.runtime.docker import subnets
-from harness.runtime.docker.compose_nodes import choose, is_active, replicas
-from harness.runtime.docker.compose_services import with_replicas
-from harness.runtime.programs import run
-
-File: TypeAlias = dict[str, Any]
-"""A Compose file with all variables and references resolved (https://compose-spec.io)."""
+from harness.runtime.docker.compose_config import File, command, error_in
+from harness.runtime.docker.compose_nodes import choose, replicas
 
 NOT_BUILT = "images cannot be built, so existing ones are used"
 """The start of the note of a run whose images may be older than their source files."""
 
 _BRIDGE_NAME = "com.docker.network.bridge.name"
-_READ_S = 30.0
 START_S = 900.0
 """The time limit of a command. It is long, because images may have to be pulled and built."""
-
-
-@cache
-def command() -> tuple[str, ...]:
-    """The Compose command of this host.
-
-    Raises:
-        EnvironmentFailure: there is none.
-    """
-    for argv in (("docker", "compose"), ("docker-compose",)):
-        if shutil.which(argv[0]) and run([*argv, "version"], _READ_S).returncode == 0:
-            return argv
-    raise EnvironmentFailure(
-        "there is no Compose command here: install Docker's plug-in (docker-compose-plugin), or "
-        "docker-compose (Debian: apt-get install docker-compose)"
-    )
-
-
-def read(path: str, nodes: Collection[str] = ()) -> File:
-    """Reads a Compose file. Compose resolves its variables and references to other files.
-
-    Each replica among ``nodes`` becomes a service.
-
-    Raises:
-        UsageError: there is no such file, or it is not a Compose file.
-        EnvironmentFailure: there is no Compose command.
-    """
-    if not Path(path).is_file():
-        raise UsageError(f"{path}: no such file")
-    ended = run([*command(), "-f", path, "config"], _READ_S)
-    if ended.returncode != 0:
-        # Compose 1 is written in Python.
-        reason = TOO_DEEP if "RecursionError" in ended.stderr else _last_lines(ended.stderr)
-        raise UsageError(f"{path}: {reason}")
-    import yaml
-
-    try:
-        resolved: File = not_too_deep(yaml.safe_load(ended.stdout))
-    except RecursionError:
-        raise UsageError(f"{path}: {TOO_DEEP}") from None
-    _drop_inactive_dependencies(resolved.get("services") or {})
-    folder = re.sub(r"[^a-z0-9_-]", "", Path(path).resolve().parent.name.lower())
-    file = {"name": folder.lstrip("-_") or "harness"} | resolved
-    return with_replicas(file, nodes) if nodes else file
-
-
-def _drop_inactive_dependencies(services: File) -> None:
-    """Compose starts a service without a dependency that is inactive and not ``required``."""
-    active = {name for name, service in services.items() if is_active(service)}
-    for service in services.values():
-        if isinstance(needed := service.get("depends_on"), Mapping):
-            kept = [name for name in needed if name in active or needed[name].get("required", True)]
-            service["depends_on"] = {name: needed[name] for name in kept}
 
 
 def nodes(file: File, wanted: Sequence[str]) -> tuple[str, ...]:
@@ -224,15 +165,15 @@ def with_command(service: File, spec: ServerSpec, of_image: Sequence[str]) -> Fi
 async def execute(file: File, path: Path, project: str, original: str, *words: str) -> str | None:
     """Runs a command of Compose, such as ``build``. Returns its last lines if it failed.
 
-    ``file`` is written to ``path`` for this. ``original`` is the user's file, whose folder is
-    Compose's project directory.
+    ``file`` is written to ``path`` for this. ``original`` is the value of ``--compose``.
     """
     await asyncio.to_thread(path.write_text, json.dumps(file, indent=2) + "\n")
-    options = ["--project-directory", str(Path(original).parent), "-p", project, "-f", str(path)]
+    folder = first_path(original).parent
+    options = ["--project-directory", str(folder), "-p", project, "-f", str(path)]
     with Child([*command(), *options, *words]) as child:
         if not await child.ended(START_S):
             return f"not done after {START_S:.0f} s"
-    return _last_lines(child.last_lines(2)) if child.returncode else None
+    return error_in(child.last_lines(2)) if child.returncode else None
 
 
 async def provide_images(
@@ -250,11 +191,6 @@ async def provide_images(
         error = await do("build", *built) if built else None
         missing = [it for it in names if it not in built and not has_image(services[it]["image"])]
         return error or (await do("pull", *missing) if missing else None)
-
-
-def _last_lines(output: str) -> str:
-    """The last two lines, because the last one alone often says only that something failed."""
-    return last_lines(output, 2) or "it printed no error"
 
 
 def _container_port(port: Any) -> int:

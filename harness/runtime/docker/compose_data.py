@@ -20,7 +20,7 @@ from harness.core.cluster import ServerSpec
 from harness.core.errors import EnvironmentFailure
 from harness.runtime.disks import Disks
 from harness.runtime.docker.bind_mounts import COPIES, COPY_S
-from harness.runtime.docker.compose import File
+from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.data_folders import Choice, Mount
 from harness.runtime.docker.external import ExternalCluster, ExternalProcesses
 from harness.runtime.transport import ANSWER_S, Agent

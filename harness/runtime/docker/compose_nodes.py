@@ -1,13 +1,13 @@
 """Chooses the services of a Compose file that are the nodes of the cluster.
 
 Nodes usually share an image. But so do the services that found the cluster, generate load, or watch
-the nodes. Such a service is left out only if the file shows a reason.
+the nodes. Such a service is left out only if its settings show a reason. Its name shows
+nothing, because a voter may be called ``bootstrap``.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping
@@ -20,12 +20,12 @@ _SENTINEL = "it is a Sentinel"
 _TASKS = {
     "it prepares the cluster": "init initializer setup bootstrap configure migrate migration",
     "it is a client": "load loadgen generator bench benchmark workload client cli tester",
-    _SENTINEL: "sentinel",
     "it monitors the cluster": "exporter",
 }
-"""A reason → the words that show it in the name of a service, or in a subcommand."""
+"""A reason → the subcommands that show it."""
 _CLIENT_PROGRAM = re.compile(r".*[-_](cli|benchmark)|mongosh?|mongo|psql|pgbench|etcdctl|cqlsh")
-LEADER_NAMES = frozenset({"primary", "master", "leader", "seed"})
+_SENTINEL_SOURCE = re.compile(r'sentinel/?([:@][^"]*)?"')
+"""Matches an image such as ``redis-sentinel:7``, and the folder or the Dockerfile of a build."""
 _WRAPPER = re.compile(r"(ba|da|a)?sh|env|exec|tini|python[\d.]*|node|java|ruby|.*entrypoint.*")
 """Programs that only start the program which the next word names."""
 
@@ -42,7 +42,7 @@ def choose(services: Services) -> Choice:
     """Chooses the largest group of servers that share an image, or all servers if none do."""
     groups = defaultdict(list)
     for name, service in services.items():
-        groups[json.dumps(service.get("image") or service.get("build"))].append(name)
+        groups[source_of(service)].append(name)
     reasons = {name: other_task(name, services) for name in services}
     if all(reasons.values()):
         reasons = dict.fromkeys(services, "")
@@ -69,10 +69,14 @@ def replicas(service: Mapping[str, Any]) -> int:
     return int((service.get("deploy") or {}).get("replicas", service.get("scale", 1)))
 
 
+def source_of(service: Mapping[str, Any]) -> str:
+    """A service's image or build, as a text that can be compared."""
+    return json.dumps(service.get("image") or service.get("build"))
+
+
 def is_active(service: Mapping[str, Any]) -> bool:
-    """Whether Compose starts a service, judging by its profiles."""
-    active = {*os.environ.get("COMPOSE_PROFILES", "").split(",")}
-    return not service.get("profiles") or not active.isdisjoint(["*", *service["profiles"]])
+    """Whether Compose starts a service. Reading the file has removed the active profiles."""
+    return not service.get("profiles")
 
 
 def other_task(name: str, services: Services) -> str:
@@ -85,28 +89,53 @@ def other_task(name: str, services: Services) -> str:
         condition = needed.get(name, {}).get("condition") if isinstance(needed, Mapping) else None
         if condition == "service_completed_successfully":
             return "another service waits for its end"
-    program, *subcommand = program_of(service) or ("",)
-    words = {*words_in(name), *subcommand}
-    # Without an entry point of the service, the first word may be a subcommand of the image's.
-    words.update(() if service.get("entrypoint") else _last_command(service)[:1])
-    if program.endswith("-sentinel") or "--sentinel" in _last_command(service):
-        words.add("sentinel")
-    # A word that all services with this image have is a part of the system's name.
-    image = service.get("image")
-    similar = [it for it in services if services[it].get("image") == image and it != name]
-    if similar and "sentinel" not in words:
-        words -= set.intersection(*(words_in(it) for it in similar))
-    for reason, telling in _TASKS.items():
-        if words & {*telling.split()}:
+    if _runs_sentinel(service):
+        return _SENTINEL
+    if _is_peer(name, services):
+        return ""
+    program, *words = program_of(service) or ("",)
+    if not service.get("entrypoint"):  # The first word may be a subcommand of the image's.
+        words += _last_command(service)[:1]
+    for reason, subcommands in _TASKS.items():
+        if {*words} & {*subcommands.split()}:
             return reason
     return "it is a client" if _CLIENT_PROGRAM.fullmatch(program) else ""
+
+
+def _runs_sentinel(service: Mapping[str, Any]) -> bool:
+    """Whether the command or its script starts a Sentinel, or the image or build is one."""
+    program = next(iter(program_of(service)), "")
+    words = _last_command(service)
+    has_script = any(word.endswith(".sh") and "sentinel" in word for word in words)
+    if program.endswith("-sentinel") or "--sentinel" in words or has_script:
+        return True
+    return not program and bool(_SENTINEL_SOURCE.search(source_of(service)))
+
+
+def _is_peer(name: str, services: Services) -> bool:
+    """Whether another service with the same image has this one's address among its settings."""
+    service = services[name]
+    addresses = {name, service.get("hostname"), service.get("container_name")}
+    return any(
+        other is not service
+        and source_of(other) == source_of(service)
+        and not addresses.isdisjoint(_words_of_settings(other))
+        for other in services.values()
+    )
+
+
+def _words_of_settings(service: Mapping[str, Any]) -> set[str]:
+    """The words in a service's command and variables, among which are the names of its peers."""
+    variables = service.get("environment") or {}
+    values = variables.values() if isinstance(variables, Mapping) else variables
+    return {*re.findall(r"[\w-]+", " ".join([_script(service), *map(str, values)]))}
 
 
 def _other_programs(names: list[str], services: Services) -> dict[str, str]:
     """The services that run another program than most services with their image, with the reason.
 
-    The first node often has a command of its own. It is recognized by its name, or because the
-    others depend on it.
+    The first node often has a command of its own. It is recognized because the others depend on it
+    or have its address, or because it runs the image's own program.
     """
     programs = {name: program_of(services[name]) for name in names}
     usual, count = (Counter(programs.values()).most_common(1) or [((), 0)])[0]
@@ -116,12 +145,11 @@ def _other_programs(names: list[str], services: Services) -> dict[str, str]:
     found = {}
     for name in names:
         service = services[name]
-        is_first = LEADER_NAMES & words_in(name) or any(
-            name in (services[it].get("depends_on") or ()) for it in most
-        )
-        similar = any(words_in(name) == words_in(it) for it in most)
+        is_needed = any(name in (services[other].get("depends_on") or ()) for other in most)
+        is_first = is_needed or _is_peer(name, services) or not programs[name]
+        is_numbered = any(words_in(name) == words_in(other) for other in most)
         starts_usual = usual and {*usual} <= {*re.split(r"[\s/'\";&|]", _script(service))}
-        if not (name in most or is_first or similar or starts_usual):
+        if not (name in most or is_first or is_numbered or starts_usual):
             found[name] = "it runs another program"
     return found
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness.agent.machines import listening_ports
 from harness.core.cluster import ServerSpec
+from harness.core.compose_paths import first_path
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.protocols import Containers
 from harness.core.services import service_names, tested_disks
@@ -18,11 +19,13 @@ from harness.runtime.docker import (
     bind_mounts,
     clients,
     compose,
+    compose_config,
     compose_data,
     data_folders,
     subnets,
     user_volumes,
 )
+from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.compose_data import DATA, DataProcesses, DiskCluster, DiskProcesses
 from harness.runtime.docker.compose_nodes import is_active, sentinels
 from harness.runtime.docker.compose_services import join_networks
@@ -35,11 +38,9 @@ _POLL_S = 0.1
 _TMPFS = {"type": "tmpfs", "device": "tmpfs"}
 
 
-def find_data(
-    engine: Engine, file: compose.File, containers: Containers, nodes: Sequence[str]
-) -> Choice:
+def find_data(engine: Engine, file: File, containers: Containers, nodes: Sequence[str]) -> Choice:
     """Chooses the data folders, with the images and external volumes that the engine has now."""
-    folder = Path(containers.compose).resolve().parent
+    folder = first_path(containers.compose).resolve().parent
     user_volumes.as_bind_mounts(file, engine)
     return data_folders.choose(file, folder, nodes, containers.data, engine.image_volumes)
 
@@ -48,10 +49,10 @@ def find_data(
 class ComposeProvisioner(ExternalProvisioner):
     """Provides a cluster of the services of a Compose file, and removes them at the end."""
 
-    file: compose.File = field(default_factory=dict)
+    file: File = field(default_factory=dict)
     ports: clients.Ports = field(default_factory=dict)
     """The ports that the user's file publishes, with the names of their services."""
-    originals: dict[str, compose.File] = field(default_factory=dict)
+    originals: dict[str, File] = field(default_factory=dict)
     """Node → its service before the first change of its image or command."""
     composing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Commands of Compose run one by one, because each of them writes the same file."""
@@ -59,8 +60,9 @@ class ComposeProvisioner(ExternalProvisioner):
     async def start_containers(self) -> dict[str, str]:
         """Starts the agent and the services. Returns service → container."""
         run_id = self.request.run_id
-        self.say(f"{self.external.compose}: building its images and starting its services")
-        file = await self.calls(compose.read, self.external.compose, self.request.nodes)
+        paths = await self.calls(compose_config.files_of, self.external.compose)
+        self.say(f"{' with '.join(paths)}: building the images and starting the services")
+        file = await self.calls(compose_config.read, self.external.compose, self.request.nodes)
         if self.groups and (network := join_networks(file["services"], self.request.nodes)):
             self.say(f"the nodes share no network, so all of them join {network}")
         taken = [*await self.calls(self.engine.subnets), *subnets.host_routes()]
@@ -100,7 +102,7 @@ class ComposeProvisioner(ExternalProvisioner):
                 raise NodeFailure(f"Compose did not start {node}")
         return services
 
-    async def _provide_images(self, file: compose.File, names: Sequence[str]) -> None:
+    async def _provide_images(self, file: File, names: Sequence[str]) -> None:
         has_image = self.engine.has_image
         if error := await compose.provide_images(file, self.external.compose, names, has_image):
             for name in names:
@@ -108,7 +110,7 @@ class ComposeProvisioner(ExternalProvisioner):
                     raise EnvironmentFailure(f"the Compose file does not start: {error}")
             self.say(f"{compose.NOT_BUILT} ({error})")
 
-    async def _choose_data(self, file: compose.File) -> Choice | None:
+    async def _choose_data(self, file: File) -> Choice | None:
         """The nodes' data folders. None if no fault of the run needs them."""
         request = self.request
         if not request.disks and "membership" not in (request.capabilities or ()):
@@ -120,7 +122,7 @@ class ComposeProvisioner(ExternalProvisioner):
         self.say(choice.describe())
         return choice
 
-    async def _user_volumes(self, file: compose.File) -> dict[Path, str]:
+    async def _user_volumes(self, file: File) -> dict[Path, str]:
         """Replaces the user's volumes in ``file`` by paths. Returns path → volume to copy."""
         names = {}
         found = await self.calls(user_volumes.as_bind_mounts, file, self.engine)
@@ -133,7 +135,7 @@ class ComposeProvisioner(ExternalProvisioner):
 
     async def _start_agent_and_copy(
         self,
-        file: compose.File,
+        file: File,
         volumes: Mapping[Path, str],
         moves: Mapping[str, str],
         *,
@@ -143,7 +145,7 @@ class ComposeProvisioner(ExternalProvisioner):
 
         Returns the host's paths of the volumes for the copies and for the data, if they are needed.
         """
-        folder = (await self.calls(Path(self.external.compose).resolve)).parent
+        folder = (await self.calls(first_path(self.external.compose).resolve)).parent
 
         def engine_has(path: Path) -> bool:
             labels = self.labels("probe")

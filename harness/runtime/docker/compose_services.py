@@ -1,4 +1,8 @@
-"""Turns the long-running services of a Compose file into groups of nodes."""
+"""Turns the long-running services of a Compose file into groups of nodes.
+
+A group has the name by which the user aims at it, so it is formed before anything runs. Every group
+gets faults. :mod:`harness.runs.plan.services` joins groups by what their nodes do after the start.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +16,19 @@ from typing import Any
 from harness.core.errors import unknown
 from harness.core.services import Service, replica_names
 from harness.runtime.docker.compose_nodes import (
-    LEADER_NAMES,
     Services,
     choose,
     other_task,
     program_of,
     replicas,
+    source_of,
     words_in,
 )
 
-_ROLES = {*LEADER_NAMES, "replica", "slave", "secondary", "standby", "follower", "arbiter"}
+_ROLES = {
+    *("primary", "master", "leader", "seed"),
+    *("replica", "slave", "secondary", "standby", "follower", "arbiter"),
+}
 
 
 def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, ...]:
@@ -52,8 +59,14 @@ def group_services(services: Services, wanted: Sequence[str]) -> tuple[Service, 
         if len(names) == 1 or not words_in(name) or name in (*owners, *found):
             name = names[0]
         own = tuple(node for member in names for node in nodes[member])
-        may_end = len(own) == 1 and _may_be_job(name, services)
-        found[name] = Service(name, own, is_default=names[0] in default, may_end=may_end)
+        first = services[names[0]]
+        found[name] = Service(
+            name,
+            own,
+            is_default=names[0] in default,
+            may_end=len(own) == 1 or not declares_server(first),
+            runs_like=next(other for other in services if _runs_same(services[other], first)),
+        )
     return tuple(found.values())
 
 
@@ -69,23 +82,24 @@ def _form_cluster(one: str, other: str, services: Services) -> bool:
     """Whether two services differ only by a number or a role, or are each other's peers."""
     first, second = services[one], services[other]
     stem = words_in(one) - _ROLES
-    is_same = (first.get("image") or first.get("build")) == (
-        second.get("image") or second.get("build")
-    )
     if stem == words_in(other) - _ROLES:
-        return is_same or bool(stem)
+        return bool(stem) or source_of(first) == source_of(second)
     peers = _mentions(first, other) and _mentions(second, one)
-    return is_same and peers and program_of(first) == program_of(second)
+    return peers and _runs_same(first, second)
+
+
+def _runs_same(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    return source_of(one) == source_of(other) and program_of(one) == program_of(other)
 
 
 def _mentions(service: Mapping[str, Any], name: str) -> bool:
     return name in re.split(r"[^\w-]+", json.dumps(service.get("command")))
 
 
-def _may_be_job(name: str, services: Services) -> bool:
-    service = services[name]
+def declares_server(service: Mapping[str, Any]) -> bool:
+    """Whether a service has settings that a job would not need."""
     serves = any(map(service.get, ("ports", "expose", "healthcheck")))
-    return not serves and service.get("restart") not in ("always", "unless-stopped")
+    return serves or service.get("restart") in ("always", "unless-stopped")
 
 
 def with_replicas(file: dict[str, Any], nodes: Collection[str]) -> dict[str, Any]:

@@ -167,10 +167,12 @@ class ExternalProcesses:
     async def status(self, node: str) -> ContainerStatus:
         """The engine's status of a container. During the set-up, waits for its restart policy."""
         status = await self.calls(self.engine.inspect, self.containers[node])
-        while self.setting_up and status.state == "restarting":
+        may_end = any(one.may_end and node in one.nodes for one in self.setting_up)
+        if may_end and status.state == "restarting" and not status.exit_code:
+            self.ended_jobs.add(node)  # Its restart policy repeats the job for ever.
+        while self.setting_up and status.state == "restarting" and node not in self.ended_jobs:
             await asyncio.sleep(_POLL_S)
             status = await self.calls(self.engine.inspect, self.containers[node])
-        may_end = any(one.may_end and node in one.nodes for one in self.setting_up)
         if may_end and status.state == "exited" and not status.exit_code:
             self.ended_jobs.add(node)
         return status

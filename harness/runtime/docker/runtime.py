@@ -20,12 +20,13 @@ from harness.core.programs import Program
 from harness.core.protocols import Containers, ExternalContainers
 from harness.core.services import Service, service_names
 from harness.runtime.controls import TOOLS, why_unavailable
-from harness.runtime.docker import compose, external, images, leftovers, programs
+from harness.runtime.docker import compose, compose_config, external, images, leftovers, programs
 from harness.runtime.docker.attached import AttachedTransport, agent_container
 from harness.runtime.docker.cluster import NodeProvisioner, node_user
+from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.compose_nodes import choose, sentinels
 from harness.runtime.docker.compose_project import ComposeProvisioner, find_data
-from harness.runtime.docker.compose_services import group_services, with_replicas
+from harness.runtime.docker.compose_services import declares_server, group_services, with_replicas
 from harness.runtime.docker.engine import Engine, EngineFailure, EngineInfo
 from harness.runtime.docker.owner import Owner, labels
 from harness.runtime.docker.provisioner import Provisioner, provisioned
@@ -59,7 +60,7 @@ class DockerRuntime:
         self._publish = publish
         self.why_nodes = ""
         self._abilities: Mapping[str, str | None] | None = None
-        self._read = cache(compose.read)
+        self._read = cache(compose_config.read)
         self._lacks_data = cache(_lacks_data)
 
     def missing(self) -> str | None:
@@ -120,7 +121,7 @@ class DockerRuntime:
         if is_one_cluster and not is_asked and named.keys() >= {*nodes}:
             return ()
         compose.nodes(file := with_replicas(file, nodes), nodes)
-        return _trusted_without_data(file, containers, services)
+        return _with_folders(file, containers, services)
 
     def lacks_data(self, containers: Containers, wanted: tuple[str, ...]) -> str | None:
         if not containers.compose:
@@ -185,7 +186,7 @@ class DockerRuntime:
 
 
 def _lacks_data(containers: Containers, wanted: tuple[str, ...]) -> str | None:
-    file = compose.read(containers.compose, wanted)
+    file = compose_config.read(containers.compose, wanted)
     nodes = compose.nodes(file, wanted)
     with closing(Engine.connect()) as engine:
         if not (lacking := find_data(engine, file, containers, nodes).lacking):
@@ -196,27 +197,33 @@ def _lacks_data(containers: Containers, wanted: tuple[str, ...]) -> str | None:
         return find_data(engine, file, containers, nodes).refusal()
 
 
-def _provide_images(engine: Engine, file: compose.File, path: str, names: list[str]) -> str | None:
+def _provide_images(engine: Engine, file: File, path: str, names: list[str]) -> str | None:
     """Only the current images show whether they declare volumes."""
     providing = compose.provide_images(file, path, names, engine.has_image)
     with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
         return pool.submit(asyncio.run, providing).result()
 
 
-def _trusted_without_data(
-    file: compose.File, containers: Containers, services: tuple[Service, ...]
+def _with_folders(
+    file: File, containers: Containers, services: tuple[Service, ...]
 ) -> tuple[Service, ...]:
-    """Marks the services without data folders, unless no service has any."""
+    """Marks the services with data folders. The others are trusted, unless no service has any."""
     nodes = [*service_names(services)]
     # A job or a sidecar may mount the folder of a cluster's node, which still owns it.
-    owners = [*service_names(one for one in services if one.is_default and not one.may_end)]
+    clusters = (
+        one
+        for one in services
+        if len(one.nodes) > 1 or declares_server(file["services"][one.nodes[0]])
+    )
+    owners = [*service_names(one for one in clusters if one.is_default)]
     with closing(Engine.connect()) as engine:
         missing = [node for node in nodes if not engine.has_image(compose.image_of(file, node))]
         _provide_images(engine, file, containers.compose, missing)
         folders = find_data(engine, file, containers, nodes).all
         folders += find_data(engine, file, replace(containers, data=()), owners).all
-    having = {folder.service for folder in folders} or {*nodes}
-    return tuple(replace(one, trusted=having.isdisjoint(one.nodes)) for one in services)
+    having = {folder.service for folder in folders}
+    marked = (replace(one, has_folder=not having.isdisjoint(one.nodes)) for one in services)
+    return tuple(replace(one, trusted=bool(having) and not one.has_folder) for one in marked)
 
 
 def _in_virtual_machine(info: EngineInfo) -> bool:

@@ -13,7 +13,7 @@ from typing import Any
 
 from harness.core.errors import UsageError
 from harness.runtime.docker.bind_mounts import VOLUMES, device_of, parsed, target_of
-from harness.runtime.docker.compose import File
+from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.engine import Engine
 
 

@@ -14,10 +14,18 @@ from pathlib import Path
 from typing import Any
 
 from harness.agent.servers.containers import DISKS, Owner, Service
+from harness.core.compose_paths import first_path
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.protocols import Containers
-from harness.runtime.docker import bind_mounts, compose, compose_data, compose_nodes, data_folders
-from harness.runtime.docker.compose import File
+from harness.runtime.docker import (
+    bind_mounts,
+    compose,
+    compose_config,
+    compose_data,
+    compose_nodes,
+    data_folders,
+)
+from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.data_folders import A_FILE, IN_MEMORY, SHARED, Mount
 from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.hostbase import PATH
@@ -48,9 +56,10 @@ def export(containers: Containers, names: Sequence[str], cache: Path) -> Project
     if containers.upgrade or not containers.compose:
         flag = "--upgrade IMAGE" if containers.compose else "--containers"
         raise UsageError(f"{flag} works only in Docker. Remove it, or pass --runtime docker.")
-    whole, folder = compose.read(containers.compose), Path(containers.compose).resolve().parent
+    whole = compose_config.read(containers.compose)
+    folder = first_path(containers.compose).resolve().parent
     if not (nodes := compose.nodes(whole, names)):
-        raise UsageError(f"{containers.compose} has no services.")
+        raise UsageError(f"{first_path(containers.compose)} has no services.")
     file = _active_part(whole, nodes)
     features.check(file)
     with closing(Engine.connect()) as engine:
@@ -97,7 +106,9 @@ def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str
     providing = compose.provide_images(file, path, names, engine.has_image)
     with ThreadPoolExecutor(1) as pool:  # The caller may have an event loop.
         if error := pool.submit(asyncio.run, providing).result():
-            raise EnvironmentFailure(f"Cannot build or pull the images of {path}: {error}")
+            raise EnvironmentFailure(
+                f"Cannot build or pull the images of {first_path(path)}: {error}"
+            )
     found = {name: engine.inspect_image(compose.image_of(file, name)) for name in names}
     machine = os.uname().machine
     for name, image in found.items():

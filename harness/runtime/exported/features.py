@@ -7,7 +7,7 @@ from typing import Any
 
 from harness.core.errors import UsageError
 from harness.runtime.docker.bind_mounts import device_of, parsed
-from harness.runtime.docker.compose import File
+from harness.runtime.docker.compose_config import File
 
 _SERVICE = (
     "image build platform pull_policy profiles entrypoint command environment working_dir user "

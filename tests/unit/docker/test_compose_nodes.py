@@ -31,16 +31,18 @@ WAITS = {"first": {"condition": "service_completed_successfully"}}
         (ROACHES, {"x": one("sh -c 'sleep 5 && ./cockroach init'")}, "it prepares"),
         (ROACHES, {"x": one("workload run kv")}, "it is a client"),
         (MONGOS, {"rs": one("mongosh --eval 'rs.initiate()'")}, "it is a client"),
-        (MONGOS, {"mongo-setup": one(entrypoint="/scripts/go.sh")}, "it prepares"),
+        (MONGOS, {"mongo-setup": one(entrypoint="/scripts/go.sh")}, "another program"),
         (REDIS, three("s", "redis-server /s.conf --sentinel"), "it is a Sentinel"),
         (REDIS, three("s", "sh -c 'cp /a /b; exec redis-sentinel /b'"), "it is a Sentinel"),
-        (REDIS, three("redis-sentinel-", image="other"), "it is a Sentinel"),
-        (REDIS, three("load-", "./hammer"), "it is a client"),
+        (REDIS, three("s", image="bitnami/redis-sentinel:7"), "it is a Sentinel"),
+        (REDIS, three("s", image=None, build={"context": "/app/sentinel"}), "it is a Sentinel"),
+        (REDIS, three("s", "sh /sentinel-entrypoint.sh"), "it is a Sentinel"),
+        (REDIS, three("s", "redis-benchmark -h main"), "it is a client"),
         (three("n", "--me x"), {"hammer": one(entrypoint=["python3", "h.py"])}, "another program"),
         (three("n", depends_on=WAITS), {"first": one()}, "waits for its end"),
         (three("n"), {"n4": one(profiles=["big"])}, "profile is not active"),
         (three("client-store-"), {"proxy": one(image="nginx")}, "another image"),
-        ({"a": one(image="db:1"), "b": one(image="db:2")}, {"init": one()}, "it prepares"),
+        ({"a": one(image="db:1"), "b": one(image="db:2")}, {"x": one("init")}, "it prepares"),
     ],
 )
 def test_services_that_are_no_nodes(nodes, others, reason):
@@ -59,8 +61,18 @@ def test_services_that_are_no_nodes(nodes, others, reason):
         three("r", "sh -c 'redis-server s.conf --sentinel & exec redis-server r.conf'"),
         {name: one(f"./store {name}") for name in ("alpha", "beta", "gamma")},
         three("sentinel"),
+        {"x": one("/found.sh"), **three("n", "serve", environment={"JOIN": "http://x:80"})},
+        {"x": one("bootstrap"), **three("n", "join x")},
         {"only": one()},
     ],
 )
 def test_nodes_may_have_different_commands(services):
+    assert choose(services).nodes == tuple(services)
+
+
+@pytest.mark.parametrize(
+    "name", ["n-bootstrap", "init", "setup", "client", "load", "exporter", "sentinel", "cli"]
+)
+def test_a_name_decides_nothing(name):
+    services = {**three("n", "agent -server"), name: one("agent -server -expect 4")}
     assert choose(services).nodes == tuple(services)

@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.depth import TOO_DEEP
 from harness.core.errors import UsageError
-from harness.runtime.docker import compose
+from harness.runtime.docker import compose_config
 from harness.runtime.kubernetes.manifest_file import Manifest
 
 
@@ -17,8 +17,8 @@ from harness.runtime.kubernetes.manifest_file import Manifest
 def test_deep_files_are_refused(tmp_path: Path, monkeypatch, depth: int) -> None:
     file = tmp_path / "deep.yml"
     file.write_text('{"kind": "Pod", "x": ' + "[\n" * depth + "]" * depth + "}")
-    monkeypatch.setattr(compose, "command", lambda: ["sh", "-c", 'cat "$2"', "compose"])
+    monkeypatch.setattr(compose_config, "command", lambda: ["sh", "-c", 'cat "$2"', "compose"])
     with pytest.raises(UsageError, match=TOO_DEEP):
-        compose.read(str(file))
+        compose_config.read(str(file))
     with pytest.raises(UsageError, match=TOO_DEEP):
         Manifest.read(path=str(file), kubectl=Mock(run=Mock(return_value=file.read_bytes())))

@@ -65,7 +65,7 @@ def test_names_keep_their_aim():
 def test_each_aim_has_a_turn_on_its_own_nodes():
     faults = planned("kill", "kill@w", "kill:leader@s2", time_limit_s=5)
     nodes = {fault.aim: tuple(sorted(fault.params["order"])) for fault in faults}
-    assert nodes == {"": STORE + WORKERS, "w": WORKERS, "s2": ("s2",)}
+    assert nodes == {"": STORE + WORKERS, "s": STORE, "w": WORKERS, "db": ("db",), "s2": ("s2",)}
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ def test_a_compose_file_has_a_group_for_each_cluster_and_each_program():
         **{f"db-{role}": {"image": "postgres"} for role in ("primary", "replica")},
         "api": {"image": "shop", "depends_on": ["worker"]},
         "worker": {"image": "shop", "deploy": {"replicas": 2}},
-        "migrate": {"image": "shop"},
+        "schema": {"image": "shop", "command": "manage.py migrate"},
         "off": {"image": "other", "scale": 0},
     }
     assert {one.name: (one.nodes, one.is_default) for one in group_services(services, ())} == {
@@ -76,6 +76,19 @@ def test_a_compose_file_has_a_group_for_each_cluster_and_each_program():
     split = with_replicas({"name": "shop", "services": services}, ["worker1"])["services"]
     assert split["api"]["depends_on"] == ["worker1", "worker2"]
     assert split["worker2"]["networks"] == {"default": {"aliases": ["worker"]}}
+
+
+def test_containers_without_ports_may_be_jobs_whatever_their_names():
+    services: Services = {
+        **{f"init{number}": {"image": "db", "expose": [1]} for number in (1, 2)},
+        **{f"db{number}": {"image": "db", "command": "./go.sh"} for number in (1, 2)},
+        "copy": {"image": "db", "expose": [1]},
+    }
+    assert {one.name: (one.may_end, one.runs_like) for one in group_services(services, ())} == {
+        "init": (False, "init1"),
+        "db": (True, "db1"),
+        "copy": (True, "init1"),
+    }
 
 
 LEADERS = {node: NodeStatus(node, "leader", 0, node) for node in "ab"}

@@ -7,7 +7,7 @@ import pytest
 
 from harness.runs import sharing
 from harness.runs.plan.options import spec_from
-from harness.runtime.docker import compose
+from harness.runtime.docker import compose_config
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_servers_outside_our_own_networks_are_shared(options, runtime):
 )
 def test_what_a_compose_file_shares(monkeypatch, proxy, network, is_shared):
     file = {"services": {"a": {"ports": ["81:80"]}, "proxy": proxy}, "networks": {"n": network}}
-    monkeypatch.setattr(compose, "read", lambda *_: file)
+    monkeypatch.setattr(compose_config, "read", lambda *_: file)
     spec = spec_from({"compose": "compose.yml", "client": "cat", "nodes": "a"})
     assert bool(sharing.shared_by_options(spec, "docker")) is is_shared
 

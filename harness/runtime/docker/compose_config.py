@@ -1,0 +1,155 @@
+"""Lets Compose resolve the user's project, so that a run tests what ``docker compose up`` starts.
+
+``docker compose config`` prints the merged files with all variables and references resolved.
+Compose also resolves its own settings, because they can come from ``.env`` or the environment.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+from collections.abc import Collection, Mapping, Sequence
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, TypeAlias
+
+from harness.core.children import last_lines
+from harness.core.compose_paths import first_path, split_paths, with_override
+from harness.core.depth import TOO_DEEP, not_too_deep
+from harness.core.errors import EnvironmentFailure, UsageError
+from harness.runtime.docker.compose_nodes import is_active
+from harness.runtime.docker.compose_services import with_replicas
+from harness.runtime.programs import run
+
+File: TypeAlias = dict[str, Any]
+"""A Compose file with all variables and references resolved (https://compose-spec.io)."""
+
+_READ_S = 30.0
+_SETTINGS = ("COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROFILES")
+_ONLY_YAML_1_1 = ("tag:yaml.org,2002:value", "tag:yaml.org,2002:timestamp")
+"""Compose prints texts such as ``=`` without quotes, because it writes YAML 1.2."""
+
+
+@cache
+def command() -> tuple[str, ...]:
+    """The Compose command of this host.
+
+    Raises:
+        EnvironmentFailure: there is none.
+    """
+    for argv in (("docker", "compose"), ("docker-compose",)):
+        if shutil.which(argv[0]) and run([*argv, "version"], _READ_S).returncode == 0:
+            return argv
+    raise EnvironmentFailure(
+        "there is no Compose command here: install Docker's plug-in (docker-compose-plugin), or "
+        "docker-compose (Debian: apt-get install docker-compose)"
+    )
+
+
+def files_of(option: str) -> tuple[str, ...]:
+    """The files that Compose merges for a value of ``--compose``, in order.
+
+    Several files are used as they are. A single file stands for the project to which it belongs.
+
+    Raises:
+        UsageError: there is no such file.
+    """
+    paths = split_paths(option)
+    for path in paths:
+        if not Path(path).is_file():
+            raise UsageError(f"{path}: no such file")
+    if len(paths) > 1:
+        return tuple(dict.fromkeys(paths))
+    named = Path(paths[0])
+    listed = _listed_files(named.parent)
+    if named.resolve() in {Path(file).resolve() for file in listed}:
+        return listed
+    return paths if listed else with_override(paths[0])
+
+
+def _listed_files(folder: Path) -> tuple[str, ...]:
+    """The files in the setting ``COMPOSE_FILE``."""
+    dotenv = folder / ".env"
+    in_dotenv = dotenv.is_file() and b"COMPOSE_FILE" in dotenv.read_bytes()
+    settings = _settings(folder) if in_dotenv or "COMPOSE_ENV_FILES" in os.environ else os.environ
+    separator = settings.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
+    names = settings.get("COMPOSE_FILE", "").split(separator)
+    return tuple(str(folder / name) for name in names if name)
+
+
+def _settings(folder: Path) -> dict[str, str]:
+    """Compose's own settings for a project. It fills them into a file that has nothing else."""
+    variables = {name: f"${{{name}:-}}" for name in _SETTINGS}
+    services = {"settings": {"image": "none", "environment": variables}}
+    with TemporaryDirectory() as temporary:
+        path = Path(temporary, "compose.json")
+        path.write_text(json.dumps({"services": services}))
+        options = ["--project-directory", str(folder), "-p", "settings", "-f", str(path)]
+        printed = _config(options, str(folder / ".env"))
+    return dict(printed["services"]["settings"]["environment"])
+
+
+def read(option: str, nodes: Collection[str] = ()) -> File:
+    """Reads the project of a value of ``--compose``. Only inactive services keep their profiles.
+
+    Each replica among ``nodes`` becomes a service.
+
+    Raises:
+        UsageError: there is no such file, or it is not a Compose file.
+        EnvironmentFailure: there is no Compose command.
+    """
+    paths = files_of(option)
+    resolved = _config([word for path in paths for word in ("-f", path)], ", ".join(paths))
+    services = resolved.get("services") or {}
+    folder = first_path(option).resolve().parent
+    if any(service.get("profiles") for service in services.values()):
+        _apply_profiles(services, _settings(folder)["COMPOSE_PROFILES"])
+    name = re.sub(r"[^a-z0-9_-]", "", folder.name.lower())
+    file = {"name": name.lstrip("-_") or "harness"} | resolved
+    return with_replicas(file, nodes) if nodes else file
+
+
+def _config(options: Sequence[str], source: str) -> File:
+    """The output of ``docker compose config``. Errors name ``source``."""
+    ended = run([*command(), *options, "config"], _READ_S)
+    if ended.returncode != 0:
+        # Compose 1 is written in Python.
+        reason = TOO_DEEP if "RecursionError" in ended.stderr else error_in(ended.stderr)
+        raise UsageError(f"{source}: {reason}")
+    import yaml
+
+    class Loader(yaml.SafeLoader):
+        pass
+
+    for tag in _ONLY_YAML_1_1:
+        Loader.add_constructor(tag, lambda _, node: str(node.value))
+    try:
+        resolved: File = not_too_deep(yaml.load(ended.stdout, Loader))
+    except RecursionError:
+        raise UsageError(f"{source}: {TOO_DEEP}") from None
+    return resolved
+
+
+def _apply_profiles(services: File, profiles: str) -> None:
+    """Compose 1 prints the inactive services too."""
+    active = {profile.strip() for profile in profiles.split(",")}
+    for service in services.values():
+        if not active.isdisjoint(["*", *service.get("profiles", ())]):
+            service.pop("profiles", None)
+    # Compose starts a service without a dependency that is inactive and not `required`.
+    for service in services.values():
+        needed = service.get("depends_on")
+        if isinstance(needed, Mapping):
+            service["depends_on"] = {
+                name: how
+                for name, how in needed.items()
+                if how.get("required", True) or (name in services and is_active(services[name]))
+            }
+
+
+def error_in(output: str) -> str:
+    """The last two lines, because the last one alone often says only that something failed."""
+    return last_lines(output, 2) or "it printed no error"
