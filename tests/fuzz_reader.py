@@ -69,6 +69,7 @@ FUNCTIONS = [
 ]
 READS = ("read", "get", "Read", "dequeue", "drain")
 FIELDS = ["latency", "version", "position", "ttl", "client", "id", "result", "of", "exception"]
+FIELDS += ["t", "observed", "current", "status", "token", "table"]
 CLOCKS = [(0, 1), (0, 1000), (1_700_000_000_000, 1), (1_700_000_000, 0.25), (-5, 0.001)]
 
 

@@ -16,6 +16,7 @@ These things are unusual:
   ``process``, ``type``, ``f``, ``key``, ``value``, ``result``, ``error``, ``node``, ``time``,
   ``index`` and durations such as ``latency_ms``
 - versions, times to live or fencing tokens
+- other fields, if the events have no times, or if such a field may be a key or an answer
 - transactions with other steps than ``r``, ``w`` and ``append``, with values that are not whole
   numbers, with answers in their calls, or without a ``process``
 - a key, an argument or a result with a map, a set of anything but natural numbers, a Unicode
@@ -46,15 +47,21 @@ from harness.core.native import COMPILED
 from harness.core.operations import History, Operation
 from harness.core.transactions import INIT, TXN
 from harness.histories.entry import process_of
-from harness.histories.field_names import other_fields, unusual_fields, version_names
+from harness.histories.field_names import (
+    is_unimportant,
+    other_fields,
+    unusual_fields,
+    version_names,
+)
 from harness.histories.guesses.clients import CALLS_AGAIN, calls_again
 from harness.histories.guesses.doubts import may_expire
+from harness.histories.guesses.fences import has_token
 from harness.histories.guesses.ties import TIED
 from harness.histories.guesses.times import GO_BACK, unit_of
 from harness.histories.guesses.versions import may_have_versions
 from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
-from harness.histories.reading import Assumption, Recorded
+from harness.histories.reading import UNREAD_FIELDS, Assumption, Recorded
 from harness.histories.syntax.encodings import ESCAPED_ACCENT
 from harness.histories.syntax.jepsen_log import OPERATION
 from harness.histories.syntax.transaction_steps import is_transaction
@@ -115,6 +122,8 @@ def read_plain(
         return None
     if syntax != "jsonl" and _needs_all_values(sample.history):
         return None
+    if syntax != "jsonl" and _needs_other_fields(recording, sample):
+        return None
     scale = 1
     if recording.times is not None and (syntax == "json" or recording.float_times):
         scale, unit = unit_of([it if recording.float_times else int(it) for it in recording.times])
@@ -139,7 +148,8 @@ def _like_sample(
     history = History(of_file(rows, list if own else tuple), timed=order != "untimed")
     if tied_rows is not None and syntax == "json" and recording.lacks_index:
         history = replace(history, untied=History(of_file(tied_rows, tuple)))
-    assumed = *sample.assumptions, *_of_order(recording, Columns(rows), order, syntax)
+    assumed = [*sample.assumptions, *_of_order(recording, Columns(rows), order, syntax)]
+    assumed.sort(key=lambda assumption: assumption.id == UNREAD_FIELDS)  # Python names them last.
     recorded = Recorded(sample.format, sample.header, history).assuming(*assumed)
     return Plain(recorded, repeats and syntax == "json")
 
@@ -150,7 +160,10 @@ def _has_plain_text(recording: Recording, syntax: Syntax) -> bool:
     if any(version_names(tuple(names))):
         return False
     if syntax == "json" and any(
-        it != "result" and (unusual_fields((it,)) or other_fields({it: 0}, event=True))
+        it != "result"
+        and (
+            unusual_fields((it,)) or (other_fields({it: 0}, event=True) and not is_unimportant(it))
+        )
         for it in names
     ):
         return False
@@ -171,6 +184,17 @@ def _needs_all_values(sample: History) -> bool:
     return bool(
         tokens or sample.versions or sample.sums or sample.unread or may_have_versions(operations)
     )
+
+
+def _needs_other_fields(recording: Recording, sample: Recorded) -> bool:
+    """Whether a field that the sample ignores may be a time or a fencing token.
+
+    The sample does not show this, because the values of such fields are no part of a form.
+    """
+    if any(has_token(f, recording.names) for f in sample.history.called()):
+        return True
+    ignores = any(assumption.id == UNREAD_FIELDS for assumption in sample.assumptions)
+    return ignores and recording.times is None
 
 
 def _of_order(

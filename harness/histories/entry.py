@@ -36,7 +36,7 @@ class Entry:
             it.
         condition: the version that a call requires, if the name of its field says so, as in
             ``if_match``.
-        others: the names and values of the fields whose meaning is unknown.
+        others: the names and values of the fields whose meaning is unknown. A value may be None.
     """
 
     at: int
@@ -63,6 +63,22 @@ class Answer(NamedTuple):
     call: Entry
     completion: Entry
     fields: Fields
+
+
+class Stray(NamedTuple):
+    """A record that cannot be read as an event or an operation.
+
+    Attributes:
+        has_data: whether it has a key or a value.
+        error: the message if it is not a marker.
+    """
+
+    at: int
+    process: int | str | None
+    type: str | None
+    f: str | None
+    has_data: bool
+    error: str
 
 
 @lru_cache(maxsize=10_000)

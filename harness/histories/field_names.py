@@ -17,7 +17,9 @@ _UNIT = re.compile(r"[num]?s|sec|(nano|milli)?seconds|nanos|micros|millis")
 _MOMENT = frozenset(["time", "at", "ts", "timestamp", "t"])
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 
-_PROCESS = "process client worker thread session connection conn goroutine caller proc pid tid user"
+_PROCESS = (
+    "process client worker thread session connection conn goroutine caller proc pid tid user p"
+)
 _FUNCTION = "f op operation func function fn method command cmd action"
 _VALUE = "value val v argument arg args input request params arg1 delta amount by data body payload"
 _RESULT = (
@@ -26,7 +28,6 @@ _RESULT = (
 )
 _COMMON = {
     "key": "key k",
-    "index": "index",
     "error": "error err exception reason errormessage errormsg errmsg errortype errorcode",
     "node": "node server host replica endpoint",
 }
@@ -37,6 +38,7 @@ _EVENT = _COMMON | {
     "value": _VALUE,
     "result": _RESULT,
     "time": "time timestamp ts at",
+    "index": "index",
 }
 _OPERATION = {
     "process": _PROCESS,
@@ -77,7 +79,8 @@ _CONDITIONS = (
 _ABSENT = ("ifnonematch", "ifabsent", "ifnotexists", "nx")
 """Names of fields with ``*`` or true if the object must not exist, which is version 0."""
 _UNIMPORTANT = re.compile(r"(latency|duration|elapsed|took|time|timestamp|ts|level|logger|of)@?")
-"""Matches the names of fields that say nothing about the data."""
+_CLOCK = _MOMENT | {"stamp", "when", "now", "date", "clock", "wall", "mono", "monotonic", "event"}
+"""Words in the names of fields with the time of an event."""
 
 
 class Fields:
@@ -114,15 +117,24 @@ class Fields:
 def other_fields(data: Mapping[str, Any], *, event: bool) -> tuple[tuple[str, Value], ...]:
     """The fields of an event or an operation that have no usual name, with their values."""
     names = _other_names(tuple(data), event)
-    return names and tuple((it, freeze(data[it])) for it in names if data[it] is not None)
+    return names and tuple((name, freeze(data[name])) for name in names)
 
 
 @lru_cache(maxsize=1000)
 def _other_names(names: tuple[str, ...], event: bool) -> tuple[Any, ...]:
     known = {*_fields(names, event=event).values(), *version_names(names)}
-    return tuple(
-        it for it in names if it not in known and not _UNIMPORTANT.fullmatch(plain_name(it))
-    )
+    return tuple(name for name in names if name not in known)
+
+
+def is_unimportant(name: str) -> bool:
+    """Whether the name of a field shows that it says nothing about the data."""
+    return _UNIMPORTANT.fullmatch(plain_name(name)) is not None
+
+
+def names_time(name: str) -> bool:
+    """Whether a name consists of words for a time and its unit, like ``t_ns`` and ``wallClock``."""
+    words = [word.lower() for word in _WORD.findall(name)]
+    return bool(words) and all(word in _CLOCK or _UNIT.fullmatch(word) for word in words)
 
 
 def event_fields(names: Sequence[str]) -> Mapping[str, str]:

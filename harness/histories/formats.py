@@ -25,7 +25,14 @@ from harness.histories.jsonl import Header
 from harness.histories.jsonl_reader import read_jsonl
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
-from harness.histories.source import Text, find_history, opened, read_bytes, read_whole
+from harness.histories.source import (
+    Text,
+    find_history,
+    maybe_compressed,
+    opened,
+    read_bytes,
+    read_whole,
+)
 from harness.histories.syntax.csv_history import is_table, read_csv
 from harness.histories.syntax.edn_history import read_edn
 from harness.histories.syntax.encodings import as_utf8, with_composed_letters
@@ -78,10 +85,13 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
     if path.is_dir():
         found = find_history(path)
         recorded = read_history(found, format)
-        if found.suffix == ".edn" and any(a.id == kafka.UNRECORDED for a in recorded.assumptions):
+        printed = (
+            maybe_compressed(found.with_name("history.txt")) if ".edn" in found.suffixes else None
+        )
+        if printed and any(a.id == kafka.UNRECORDED for a in recorded.assumptions):
             # Without a readable history.txt, the warning about these polls remains.
             with within_memory(path), suppress(UsageError, FormatError):
-                recorded = _with_printed_answers(found)
+                recorded = _with_printed_answers(found, printed)
         if found.parent == path:
             return recorded
         words = f"the folder has several runs: {found.parent.resolve().name} was read"
@@ -97,11 +107,11 @@ def read_history(path: Path, format: str = "auto") -> Recorded:
             return read_in_python(read_whole(file, _COPIES), path, format)
 
 
-def _with_printed_answers(path: Path) -> Recorded:
+def _with_printed_answers(path: Path, printed_path: Path) -> Recorded:
     """Reads a ``history.edn`` with the answers of polls that only its ``history.txt`` has."""
     text, printed_text = (
         Text(_decoded(as_utf8(read_bytes(file)), str(file)), str(file))
-        for file in (path, path.with_suffix(".txt"))
+        for file in (path, printed_path)
     )
 
     def read_both(reading: Reading) -> None:

@@ -18,14 +18,18 @@ from harness.core.operations import MISMATCH, History
 from harness.core.stored_formats import STORED
 from harness.core.transactions import TXN
 from harness.histories.assemble import EventError, assemble, pair
-from harness.histories.field_names import version_fields
+from harness.histories.field_names import version_names
 from harness.histories.guesses.clients import numbers_with_final_reads, process_numbers
 from harness.histories.guesses.outcomes import is_refusal
 from harness.histories.guesses.times import usable_times
 from harness.histories.jsonl import FORMAT, VERSION, Header, Line, frozen
-from harness.histories.reading import CUT_OFF, Assumption, Recorded
+from harness.histories.reading import CUT_OFF, Assumption, Recorded, ignored_fields
 
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+
+
+class _KnownLine(Line, forbid_unknown_fields=True, kw_only=True, gc=False):
+    """A line without unknown fields. If all lines are such, they need not be searched for some."""
 
 
 def read_jsonl(raw: bytes, path: str) -> Recorded:
@@ -45,9 +49,12 @@ def read_jsonl(raw: bytes, path: str) -> Recorded:
         rest = memoryview(_converted(bytes(rest), header.version, path))
     with gc_disabled():
         lines, assumed = _decode(rest, path)
-        if _has_other_versions(rest):
+        others = [] if isinstance(next(iter(lines), None), _KnownLine) else _other_names(rest)
+        versions = version_names(tuple(others))
+        if any(versions):
             words = "versions are not judged: in this format, only `position` is"
             assumed.append(Assumption("versions", words))
+        assumed += ignored_fields(name for name in others if name not in versions)
         try:
             for line in lines if _has_many_brackets(raw) else ():
                 if is_too_deep([line.key, line.value]):
@@ -84,6 +91,8 @@ def _converted(raw: bytes, version: int, path: str) -> bytes:
 
 
 def _decode(raw: memoryview, path: str) -> tuple[list[Line], list[Assumption]]:
+    with suppress(*_DECODE_ERRORS):
+        return [*msgspec.json.Decoder(_KnownLine).decode_lines(raw)], []
     decoder = msgspec.json.Decoder(Line)
     with suppress(*_DECODE_ERRORS):  # The loop below finds the damaged line.
         return decoder.decode_lines(raw), []
@@ -109,15 +118,14 @@ def _has_many_brackets(raw: bytes) -> bool:
     return b"[" * MAX_DEPTH in raw.translate(bytes.maketrans(b"{", b"["), others)
 
 
-def _has_other_versions(raw: memoryview) -> bool:
-    """Whether one of the first events has a version in a field that this format does not have."""
-    for row in bytes(raw[:10_000]).split(b"\n")[:-1]:
+def _other_names(raw: memoryview) -> list[str]:
+    """The fields of the clients' events that this format does not have."""
+    names: dict[str, Any] = {}
+    for row in bytes(raw).split(b"\n"):
         with suppress(*_DECODE_ERRORS):
             event = msgspec.json.decode(row, type=dict[str, Any])
-            event.pop("position", None)
-            if version_fields(event) != (None, None):
-                return True
-    return False
+            names |= event if event.get("process") != "nemesis" else {}
+    return [name for name in names if name not in Line.__struct_fields__]
 
 
 def _line_number(raw: memoryview, place: int) -> int:
@@ -172,6 +180,7 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
     Raises:
         EventError: an event contradicts the others.
     """
+    given = sum(line.process != "nemesis" for line in lines)
     lines, places = _of_clients(lines)
     timed, ordered = usable_times(lines)
     for place, line in zip(places, lines, strict=True):
@@ -183,7 +192,9 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
         if call.f is None:
             raise EventError(call, "expected an event: this call has no `f`")
         call.key, call.value, end.value = frozen(call.key), frozen(call.value), frozen(end.value)
-        if is_refusal(call.f, end.type, end.value, end.error):
+        # The harness has judged its own runs by the exact error, and must do so again.
+        error = None if header.origin_monotonic_ns else end.error
+        if is_refusal(call.f, end.type, end.value, error):
             end.value = None if end.type == "ok" else end.value
             end.type, end.error = "fail", MISMATCH
         elif end.type != "ok" and call.f == TXN:
@@ -193,4 +204,7 @@ def _recorded(header: Header, lines: list[Line]) -> Recorded:
     else:
         processes, numbered = numbers_with_final_reads([call for call, _ in pairs])
     history = History(assemble(pairs, processes), timed=timed)
+    if given > len(lines):
+        words = f"events of processes that never call are left out: {given - len(lines):,}"
+        ordered.append(Assumption("other-lines", words))
     return Recorded("jsonl", header, history).assuming(*numbered, *ordered)

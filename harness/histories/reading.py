@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from harness.core.operations import History, Operation
-from harness.histories.entry import Answer, Entry
+from harness.histories.entry import Answer, Entry, Stray
 from harness.histories.jsonl import Header
 from harness.histories.source import Text
 
 CUT_OFF = "cut-off"
+UNREAD_FIELDS = "unread-fields"
+_NAMED = 20
+"""A warning names at most this number of fields."""
 
 
 class Doubt(NamedTuple):
@@ -56,12 +59,22 @@ class Assumption(NamedTuple):
             violation, because it may read the file again.
         depends_only_on_forms: whether a sample with one operation of each form leads to the same
             assumption as the whole file. Then the compiled core can read the file.
+        may_hide_violation: whether the other reading must also be checked after a pass.
     """
 
     id: str
     text: str = ""
     other_reading: Callable[[Doubted], Iterable[Doubt]] | None = None
     depends_only_on_forms: bool = False
+    may_hide_violation: bool = False
+
+
+def ignored_fields(names: Iterable[str]) -> list[Assumption]:
+    """The warning about the fields that are not judged. Empty if there are none."""
+    names = sorted({*names})
+    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    words = f"these fields are not judged: {', '.join(names[:_NAMED])}{more}"
+    return [Assumption(UNREAD_FIELDS, words, depends_only_on_forms=True)] if names else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +90,13 @@ class Recorded:
     history: History
     doubts: Callable[[], Iterable[Doubt]] = field(default=tuple, repr=False, compare=False)
     assumptions: tuple[Assumption, ...] = field(default=(), repr=False, compare=False)
+
+    def doubts_of_pass(self) -> Iterator[Doubt]:
+        """The other readings that may have a violation although this one has none."""
+        file = Doubted(self.history, Text("", ""), lambda _: self.history)
+        for assumption in self.assumptions:
+            if assumption.may_hide_violation and assumption.other_reading is not None:
+                yield from assumption.other_reading(file)
 
     def assuming(self, *more: Assumption) -> Recorded:
         """A copy with further assumptions and their warnings."""
@@ -98,6 +118,9 @@ class Reading:
         numbered: whether the order of lines with equal times is reliable.
         pairs: each call with its completion.
         processes: the number of each process.
+        strays: the records that are neither events nor operations.
+        left_out: the offsets of the lines that have no operation.
+        ignored: the names of the fields that are not judged.
     """
 
     format: str
@@ -112,6 +135,9 @@ class Reading:
     pairs: Sequence[tuple[Entry, Entry]] = ()
     processes: Mapping[int | str, int] = field(default_factory=dict)
     assumptions: list[Assumption] = field(default_factory=list)
+    strays: list[Stray] = field(default_factory=list)
+    left_out: list[int] = field(default_factory=list)
+    ignored: list[str] = field(default_factory=list)
 
     @property
     def hand_made(self) -> bool:

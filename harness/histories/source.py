@@ -15,11 +15,19 @@ from harness.core.errors import FormatError, HarnessError, UsageError
 from harness.histories.memory_cap import free_bytes
 
 STANDARD_INPUT = Path("-")
-HISTORIES = ("history.edn", "history.txt", "jepsen.log")
+HISTORIES = (
+    "history.edn",
+    "history.jsonl",
+    "history.json",
+    "history.csv",
+    "history.txt",
+    "jepsen.log",
+)
 """The files of a Jepsen run that may contain its history, the best one first.
 
-Only ``history.edn`` contains errors as data. The others contain them as text.
+The last two contain errors only as text.
 """
+_SUFFIXES = ("", ".gz", ".zst", ".zstd", ".xz", ".bz2")
 LATEST = "latest"
 """The name of Jepsen's link to the newest run of a test."""
 
@@ -118,6 +126,12 @@ class _Unpacked(RawIOBase):
             raise FormatError(f"{self._path}: cannot be decompressed: {error}") from error
 
 
+def maybe_compressed(path: Path) -> Path | None:
+    """A file or its compressed copy. None if there is neither."""
+    copies = (path.with_name(path.name + suffix) for suffix in _SUFFIXES)
+    return next(filter(Path.is_file, copies), None)
+
+
 def find_history(folder: Path) -> Path:
     """Finds the history file in the folder of a Jepsen run.
 
@@ -131,10 +145,11 @@ def find_history(folder: Path) -> Path:
     except OSError as error:
         raise UsageError(f"{folder}: {error.strerror}") from error
     for run in (folder, folder / LATEST, *below):
-        for name in HISTORIES:
-            if (run / name).is_file():
-                return run / name
+        # The history of one of the harness's runs must not be checked without its faults.
+        for name in () if (run / "meta.json").exists() else HISTORIES:
+            if found := maybe_compressed(run / name):
+                return found
     raise UsageError(
         f"{folder}: not the folder of a run (it has no plan.json), nor of a Jepsen test "
-        f"(it has no {', '.join(HISTORIES[:-1])} or {HISTORIES[-1]})"
+        "(it has no history.edn, history.txt, jepsen.log or similar file)"
     )

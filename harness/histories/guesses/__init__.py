@@ -14,6 +14,8 @@ reading:
 - Tokens of a lock that look random, or that belong to one client each: They are no fencing tokens.
 - Unwritten values at the start of a log or a watched key: They are older than the history.
 - A field that is not judged: It is the missing key, value or result.
+- Times in a field that may be a counter: The lines are in order. A pass must hold for both too.
+- Transactions in one record each, whose reads are all nil: The answers were not recorded.
 - Increments with the values 1, 2, 3, …: These are their results.
 - Locks with several values and no key: The values name the locks.
 - ``get`` returns each value once, and then nil: ``put`` and ``get`` are the functions of a queue.

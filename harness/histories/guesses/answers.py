@@ -20,7 +20,9 @@ from harness.histories.entry import Answer, Entry
 from harness.histories.field_names import Fields
 from harness.histories.guesses.function_names import usual_name
 from harness.histories.guesses.outcomes import FINDS, WITHOUT_ARGUMENT, unanswered
-from harness.histories.guesses.statuses import (
+from harness.histories.reading import Assumption, Doubt, Doubted, Reading
+from harness.histories.reasons import Reason, reason_of
+from harness.histories.statuses import (
     Status,
     is_error,
     is_indefinite,
@@ -28,7 +30,6 @@ from harness.histories.guesses.statuses import (
     is_word,
     status_of,
 )
-from harness.histories.reading import Assumption, Doubt, Doubted, Reading
 
 _HTTP = frozenset({200, 201, 204, 400, 404, 408, 409, 412, 429, 500, 502, 503, 504})
 """The usual codes of HTTP. If writes return only these numbers, they are no versions."""
@@ -80,6 +81,8 @@ def unstated_outcomes(reading: Reading) -> Iterator[Assumption]:
         alike.setdefault((answer.f, answer.call.condition is None), []).append(answer)
     for group in alike.values():
         _compare(group, written)
+        for answer in group if group[0].f == "cas" else ():
+            _add_comparison(answer)
         others = [it for it in group if it.sign[0] is Status.OTHER]
         if len(others) > 1 and not any(it.succeeded for it in group):
             words = f"the status {others[0].sign[1]!r:.40} is unknown. Write ok, rejected or error"
@@ -97,6 +100,21 @@ def _add_failures(answers: Sequence[_Answer], written: Set[Value]) -> None:
             it.signs.append((Status.REFUSED, "nothing deleted"))
         if not collects and it.f in FINDS and is_error(it.result) and it.result not in written:
             it.signs.append((Status.ERROR, it.result))
+
+
+def _add_comparison(answer: _Answer) -> None:
+    """A ``cas`` that reports a failed comparison was refused, unless another sign contradicts."""
+    failures = [word for status, word in answer.signs if status is not Status.SUCCESS]
+    reasons = {reason_of(freeze(word)): word for word in failures}
+    if Reason.OTHER in reasons:
+        if answer.sign[0] is Status.REFUSED:
+            answer.signs = [(Status.REFUSED, reasons[Reason.OTHER])]
+    elif len(failures) == len(answer.signs) and answer.sign[0] is not Status.UNKNOWN:
+        compared = reasons.get(Reason.VALUE) or reasons.get(Reason.VERSION)
+        if answer.fields.get("changed") is False and len(failures) == 1:
+            compared = MISMATCH
+        if compared:
+            answer.signs = [(Status.REFUSED, compared)]
 
 
 def _complete(answers: Sequence[_Answer]) -> Iterator[Assumption]:

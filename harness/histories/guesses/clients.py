@@ -29,6 +29,11 @@ def without_nemesis(reading: Reading) -> Iterator[Assumption]:
         for place, it in enumerate(reading.events)
         if it.process != "nemesis" and (it.type != "info" or it.f in called)
     }
+    reading.left_out += [
+        event.at
+        for place, event in enumerate(reading.events)
+        if place not in kept and event.process != "nemesis"
+    ]
     reading.events = [*kept.values()]
     own = {it.index for it in reading.events}
     if len(own) == len(kept) and all(index is not None and index >= 0 for index in own):

@@ -24,9 +24,9 @@ from harness.histories.guesses.fences import may_name_owners, without_tokens
 from harness.histories.guesses.function_names import known_functions, usual_name
 from harness.histories.guesses.other_fields import with_key
 from harness.histories.guesses.outcomes import unanswered
-from harness.histories.guesses.statuses import is_error, is_phrase
 from harness.histories.guesses.versions import outcome_of_conditional
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading
+from harness.histories.statuses import is_error, is_phrase
 from harness.histories.syntax.csv_history import column_names, is_joined, uncut
 from harness.histories.syntax.edn import sets_in
 

@@ -8,7 +8,7 @@ the lock is free after as many releases as acquires.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
@@ -22,6 +22,7 @@ from harness.histories.text_numbers import converted
 _FIELD = re.compile(r"fence|((fenc(e|ing)|lock)[-_ ]?)?token", re.IGNORECASE)
 """Matches the name of a field with a fencing token."""
 _TOKENS = (":fence", "fence", ":token", "token")
+_ACQUIRES = ("acquire", "lock")
 _LEAST_JUMP = 100
 """Tokens that usually differ by less may come from a counter that other objects share."""
 
@@ -44,20 +45,24 @@ class _Hold:
 
 
 def token_fields(reading: Reading) -> None:
-    """A field like ``token`` has the result of an acquire, or the argument of a release.
-
-    All other fields without a usual name are kept as unread.
-    """
-    unread: dict[str, dict[int, Value]] = {}
+    """A field like ``token`` has the result of an acquire, or the argument of a release."""
     for call, end in reading.pairs:
+        if not has_token(call.f, (name for name, _ in call.others + end.others)):
+            continue
         for name, value in call.others + end.others:
-            if call.f in ("acquire", "lock") and _FIELD.fullmatch(name):
+            if value is None or not _FIELD.fullmatch(name):
+                continue
+            if call.f in _ACQUIRES:
                 end.value = value if end.type == "ok" else None
-            elif call.f in ("release", "unlock") and _FIELD.fullmatch(name):
-                call.value = value
             else:
-                unread.setdefault(name, {})[call.index or 0] = value
-    reading.change(unread=unread)
+                call.value = value
+        for event in (call, end):
+            event.others = tuple(field for field in event.others if not _FIELD.fullmatch(field[0]))
+
+
+def has_token(f: str, names: Iterable[str]) -> bool:
+    """Whether one of these fields of an operation has a fencing token."""
+    return f in (*_ACQUIRES, "release", "unlock") and any(map(_FIELD.fullmatch, names))
 
 
 def locks(reading: Reading) -> Iterator[Assumption]:

@@ -28,6 +28,8 @@ UNRECORDED = "unrecorded-polls"
 """The id of the assumption about successful polls without an answer."""
 _STEPS = (SEND, POLL, f":{SEND}", f":{POLL}")
 _IGNORED = ("crash", "debug-topic-partitions")
+_REWINDS = "seek-to-beginning?"
+_REBALANCES = "rebalance-log"
 
 
 def is_kafka(reading: Reading) -> bool:
@@ -97,6 +99,10 @@ def operations(reading: Reading) -> Iterator[Assumption]:
             numbers[call.process] = call.process
             kept.append((call, end))
     reading.pairs, reading.processes = kept, numbers
+    names = (name for event in reading.events for name, _ in event.others)
+    reading.ignored += [
+        name for name in dict.fromkeys(names) if name not in (_REWINDS, _REBALANCES)
+    ]
     words = "consumers that subscribe may continue anywhere in their next call, as in a rebalance"
     yield Assumption(KAFKA, words if any(it.subscribes for it in consumers.values()) else "")
 
@@ -133,7 +139,7 @@ def _items(event: Entry) -> tuple[Value, ...]:
 
 def _move(consumer: _Consumer, call: Entry, end: Entry, *, is_late: bool) -> None:
     """A consumer keeps its place in the keys that it is assigned again."""
-    rewinds = dict(call.others).get("seek-to-beginning?")
+    rewinds = dict(call.others).get(_REWINDS)
     if end.type == "fail" and not rewinds:  # A rewind may have failed after some of its keys.
         return
     consumer.subscribes = call.f == SUBSCRIBE or (consumer.subscribes and end.type != "ok")
@@ -176,7 +182,7 @@ def _steps(
 
 
 def _rebalanced(end: Entry) -> set[Value]:
-    events = dict(end.others).get("rebalance-log")
+    events = dict(end.others).get(_REBALANCES)
     maps = [it for it in events if isinstance(it, Record)] if isinstance(events, tuple) else []
     named = (it.get(":keys") or it.get("keys") for it in maps)
     return {key for some in named if isinstance(some, tuple) for key in some}

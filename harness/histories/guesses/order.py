@@ -19,11 +19,15 @@ from harness.histories.guesses import (
     fences,
     function_names,
     kafka,
+    markers,
     nesting,
     numbers,
     other_fields,
+    other_results,
+    other_times,
     outcomes,
     records,
+    refusals,
     spellings,
     streams,
     ties,
@@ -34,6 +38,7 @@ from harness.histories.guesses import (
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading, Recorded
 
 Stage: TypeAlias = Literal[
+    "records",
     "events",
     "pairs",
     "operations",
@@ -44,11 +49,14 @@ Stage: TypeAlias = Literal[
     "numbers",
     "answers",
     "steps",
+    "logs",
     "streams",
 ]
 
 GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None]]] = {
+    "records": (markers.without_markers,),
     "events": (
+        other_times.times_in_other_fields,
         records.numbered_functions,
         records.arguments_of_reads,
         records.expected_values,
@@ -66,6 +74,7 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         drains.itemised_drains,
         transactions.missing_processes,
         transactions.steps,
+        transactions.whole_records,
     ),
     "pairs": (
         doubts.usual_meanings,
@@ -73,11 +82,13 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         nesting.nested_values,
         clients.numbered_processes,
         clients.continued_processes,
+        other_results.results_in_other_fields,
         outcomes.errors,
         versions.conditional_writes,
         outcomes.sums,
         outcomes.meaningless_values,
         fences.token_fields,
+        other_fields.unread_fields,
         times.order,
         ties.order_of_lines,
         transactions.all_overlap,
@@ -88,16 +99,30 @@ GUESSES: Mapping[Stage, Sequence[Callable[[Reading], Iterable[Assumption] | None
         versions.clear_versions,
         ties.order_of_clients,
         other_fields.keys_in_other_fields,
+        refusals.outdated_versions,
+        other_fields.left_out,
     ),
     # Jepsen's Kafka workload has a fixed meaning. These stages replace the three above.
-    "kafka events": (times.nanoseconds, clients.without_nemesis, transactions.missing_processes),
-    "kafka pairs": (clients.numbered_processes, outcomes.errors, times.order, kafka.operations),
+    "kafka events": (
+        other_times.times_in_other_fields,
+        times.nanoseconds,
+        clients.without_nemesis,
+        transactions.missing_processes,
+    ),
+    "kafka pairs": (
+        clients.numbered_processes,
+        outcomes.errors,
+        times.order,
+        kafka.operations,
+        other_fields.left_out,
+    ),
     # These stages depend on the model, so the caller that knows it chooses among them.
     "names": (function_names.known_functions,),
     "values": (spellings.plain_results, numbers.cells, numbers.different_keys),
     "numbers": (numbers.equal_numbers,),
     "answers": (transactions.reads_without_answers,),
     "steps": (transactions.empty_texts, numbers.equal_steps),
+    "logs": (streams.plain_calls,),
     "streams": (streams.plain_values,),
 }
 
@@ -108,6 +133,7 @@ def interpret(reading: Reading) -> None:
     Raises:
         EventError: the events contradict each other, or no model can judge their values.
     """
+    _guess(reading, "records")
     if reading.history.sessions_only:  # These formats have pairs with a fixed meaning.
         reading.assumptions += clients.numbered_processes(reading)
     elif kafka.is_kafka(reading):

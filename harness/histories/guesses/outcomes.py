@@ -1,7 +1,8 @@
 """What the value and the error of a completion mean. A ``fail`` or an ``info`` always stays one.
 
 - A failed read observed nothing, whatever its error says.
-- A failed ``cas`` observed nothing, unless its error says that the value did not match.
+- A failed ``cas`` observed nothing, unless its error says that the value did not match
+  (:mod:`harness.histories.reasons`).
 - The answer to a write (OK, nil, a version) says nothing about what was written.
 - The value of a read is that of its completion, even if its call has one too.
 """
@@ -14,8 +15,9 @@ from dataclasses import replace
 
 from harness.core.operations import BLIND, MISMATCH, Operation, Outcome, built_in
 from harness.core.values import Record, Value, show
-from harness.histories.guesses.statuses import Status, status_of
 from harness.histories.reading import Assumption, Reading
+from harness.histories.reasons import Reason, reason_of
+from harness.histories.statuses import Status, status_of
 
 WITHOUT_RESULT = BLIND | {"cas"}
 """Functions that return nothing. The value in their completion is not a result."""
@@ -27,8 +29,7 @@ recorded call when they know it.
 """
 _CONDITIONAL = built_in(lambda it: it.refusable) - {"transfer"}
 """Functions that may answer with true or false: whether they changed anything."""
-_MISMATCHES = frozenset({MISMATCH, "value-mismatch", "did-not-match", "precondition-failed"})
-_COUNTING = re.compile(r"s?add|del(ete)?|inc|(in|de)cr(ement|by)?")
+COUNTING = re.compile(r"s?add|del(ete)?|inc|(in|de)cr(ement|by)?")
 """Matches the functions that may return a sum, or the number of elements that they changed."""
 FINDS = frozenset({"read", "get", "dequeue", "pop", "lpop", "rpop"})
 """Functions that may fail because they find nothing."""
@@ -57,7 +58,7 @@ def errors(reading: Reading) -> None:
 
 def sums(reading: Reading) -> None:
     """Keeps the numbers that additions and deletes returned, unless they repeat the arguments."""
-    counting = {*filter(_COUNTING.fullmatch, {call.f for call, _ in reading.pairs})}
+    counting = {*filter(COUNTING.fullmatch, {call.f for call, _ in reading.pairs})}
     counted = [
         (call, end.value)
         for call, end in reading.pairs
@@ -84,15 +85,9 @@ def unanswered(operation: Operation) -> Operation:
 
 def is_refusal(f: str, type: str, answer: Value, error: Value) -> bool:
     """Whether a completion shows that the state of the object did not allow the call."""
-    if type == "ok":
-        return answer is False and f in _CONDITIONAL
-    return type == "fail" and f == "cas" and _says_mismatch(error)
-
-
-def _says_mismatch(error: Value) -> bool:
-    """Whether an error, or a word in it, says that the value did not match."""
-    words = (it.removeprefix(":").lower() for it in _parts(error) if isinstance(it, str))
-    return any(re.sub("[ _]", "-", it) in _MISMATCHES for it in words)
+    if type == "ok" and answer is False:
+        return f in _CONDITIONAL
+    return type != "info" and error is not None and f == "cas" and reason_of(error) is Reason.VALUE
 
 
 def _says_missing(error: Value) -> bool:

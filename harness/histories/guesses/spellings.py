@@ -17,8 +17,8 @@ from typing import Any
 from harness.core.columns import distinct, of_form, samples, unwritten
 from harness.core.operations import PLAIN_READS, Operation, Outcome, written
 from harness.core.values import Value, freeze, show
-from harness.histories.guesses.statuses import Status, is_word, status_of
 from harness.histories.reading import Assumption, Reading
+from harness.histories.statuses import Status, is_word, status_of
 
 _READS = PLAIN_READS | {"dequeue"}
 

@@ -1,6 +1,6 @@
-"""Guesses about the values that consumers of logs, watchers and listeners received.
+"""Guesses about logs, watchers and listeners.
 
-They need all values, so they are made only after a violation.
+Those about the received values need all of them, so they are made only after a violation.
 """
 
 from __future__ import annotations
@@ -13,12 +13,14 @@ from math import inf
 from typing import Any, NamedTuple
 
 from harness.core import logs
+from harness.core.columns import of_form, samples
 from harness.core.operations import History, Operation
 from harness.core.values import Value, show
 from harness.core.watches import LISTEN, WATCH
 from harness.histories.guesses.numbers import EQUAL
 from harness.histories.guesses.spellings import decodings
 from harness.histories.reading import Assumption, Reading
+from harness.histories.statuses import Status, status_of
 from harness.histories.text_numbers import converted, notation
 
 _WRITING = (logs.SEND, "write", "delete")
@@ -34,18 +36,22 @@ class _Stream:
         lowest: the lowest position in the answer to a write.
         received: (position, value) → when it first arrived.
         heard: the same for the values of listeners, which have no positions.
+        read: the same for the results of reads.
     """
 
     written: dict[Value, int] = field(default_factory=dict)
     lowest: float = inf
     received: dict[tuple[int, Value], float] = field(default_factory=dict)
     heard: dict[Value, float] = field(default_factory=dict)
+    read: dict[Value, float] = field(default_factory=dict)
 
     def add(self, operation: Operation, f: str, value: Value, result: Any) -> None:
         end = inf if operation.end is None else operation.end
         if f in _WRITING:
             self.written.setdefault(None if f == "delete" else value, operation.start)
             self.lowest = min(self.lowest, result if logs.is_offset(result) else inf)
+        elif f == "read" and result is not None:
+            self.read.setdefault(result, end)
         elif _has_values(f, result):
             arrivals: dict[Any, float] = self.heard if f == LISTEN.name else self.received
             for item in result:
@@ -94,6 +100,29 @@ def _with_answers(
     return replace(operation, result=results if operation.call.f == logs.TRANSACT else results[0])
 
 
+def plain_calls(reading: Reading) -> Iterator[Assumption]:
+    """Leaves out the calls that only prepare a consumer, and answers that are no offsets."""
+    operations = reading.history.operations
+    if preparing := sorted(reading.history.called().keys() & {logs.ASSIGN, logs.SUBSCRIBE}):
+        operations = of_form(operations, lambda op: op.call.f not in preparing)
+        yield Assumption("no-steps", f"these functions are not judged: {', '.join(preparing)}")
+    sends = of_form(operations, lambda op: op.call.f == logs.SEND and op.result is not None)
+    polled = any(op.result and op.call.f != logs.SEND for op in samples(operations))
+
+    def has_no_offset(send: Operation) -> bool:
+        if logs.is_offset(send.result):  # Only a poll can confirm that an offset equals its value.
+            return send.result == send.call.value and not polled
+        confirms = not isinstance(send.result, int) and status_of(send.result) is Status.SUCCESS
+        return confirms or send.result is True or send.result == send.call.value
+
+    if sends and all(map(has_no_offset, sends)):
+        operations = [
+            replace(op, result=None) if op.call.f == logs.SEND else op for op in operations
+        ]
+        yield Assumption("no-offsets", "the answers to sends are not taken as offsets")
+    reading.change(operations=operations)
+
+
 def plain_values(reading: Reading) -> Iterator[Assumption]:
     """Decodes the received values, if none of them is spelled as it was written."""
     streams = _streams(operations := reading.history.operations).values()
@@ -140,11 +169,13 @@ def earlier_data(history: History) -> Earlier | None:
         began = min(stream.written.values(), default=-inf)
         for position, value in stream.old_events():
             ends[key] = position
-            found.append((key, value, stream.received[position, value] < began))
+            seen = min(stream.received[position, value], stream.read.get(value, inf))
+            found.append((key, value, seen < began))
         for value in islice(stream.heard, 1):
             if value is not None and value not in stream.written:
                 held[key] = value
-                found.append((key, value, stream.heard[value] < began))
+                seen = min(stream.heard[value], stream.read.get(value, inf))
+                found.append((key, value, seen < began))
     if not found:
         return None
 

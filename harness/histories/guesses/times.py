@@ -142,6 +142,19 @@ def nanoseconds(reading: Reading) -> Iterator[Assumption]:
         yield unit
 
 
+def as_number(time: object) -> int | float | None:
+    """A number, or an ISO 8601 text in nanoseconds. None for anything else."""
+    if isinstance(time, str) and isinstance(time := _number(time), str):
+        return _iso(time)
+    return time if isinstance(time, int | float) and not isinstance(time, bool) else None
+
+
+def is_date(time: float) -> bool:
+    """Whether a number can be a time since 1970 in some unit."""
+    low, high = _SINCE_1970_S
+    return any(low <= time * length / 10**9 <= high for _, length in _UNITS)
+
+
 def _number(time: str) -> object:
     """The number in a text such as ``"0.25"``. The text itself if it is not a number."""
     if _DECIMAL.fullmatch(time):
@@ -166,8 +179,9 @@ def _iso(time: str) -> int | None:
     if found is None:
         return None
     seconds, fraction, zone = found.groups()
+    day = "" if len(seconds) > len("hh:mm:ss") else "1970-01-01T"
     try:
-        moment = datetime.fromisoformat(seconds + zone)
+        moment = datetime.fromisoformat(day + seconds + zone)
     except ValueError:
         return None
     if moment.tzinfo is None:

@@ -20,7 +20,14 @@ from harness.core.transactions import APPEND, INIT, READ, TXN
 from harness.core.values import Record, Value
 from harness.histories.assemble import EventError
 from harness.histories.reading import Assumption, Doubt, Doubted, Reading
-from harness.histories.syntax.transaction_steps import NO_PROCESS, convert_steps, is_transaction
+from harness.histories.syntax.transaction_steps import (
+    NO_PROCESS,
+    convert_steps,
+    is_transaction,
+    plain_step,
+)
+
+_NIL_READS = "all reads found nothing, as their steps say"
 
 
 def missing_calls(reading: Reading) -> Iterator[Assumption]:
@@ -39,6 +46,7 @@ def missing_calls(reading: Reading) -> Iterator[Assumption]:
     reading.events, reading.keyed, unused = [], None, max(indexes) + 1
     for place, (event, index) in enumerate(zip(completions, indexes, strict=True)):
         if event.f not in (INIT, *functions) or event.process == "nemesis":
+            reading.left_out += [] if event.process == "nemesis" else [event.at]
             continue
         if isinstance(event.value, tuple | Record):
             event.index, event.time = unused + place, 2 * place + 1
@@ -78,7 +86,9 @@ def missing_processes(reading: Reading) -> Iterator[Assumption]:
 def steps(reading: Reading) -> Iterator[Assumption]:
     """If a call has steps, all functions with values are transactions. The others are left out."""
     calls = [it for it in reading.events if it.type == "invoke"]
-    if not any(is_transaction(it.value) for it in calls):
+    if not any(
+        is_transaction(event.value) for event in (reading.events if reading.records else calls)
+    ):
         return
     used = {it.f for it in calls if it.value is not None}
     used |= {it.f for it in reading.events if it.f not in used and is_transaction(it.value)}
@@ -86,6 +96,42 @@ def steps(reading: Reading) -> Iterator[Assumption]:
     convert_steps(reading.events)
     if others := ", ".join(sorted({it.f for it in calls} - used)):
         yield Assumption("no-steps", f"these functions have no steps and are not judged: {others}")
+
+
+def whole_records(reading: Reading) -> Iterator[Assumption]:
+    """A record with only one list of steps has both the call and the answers in it."""
+    bare = []
+    for call, end, _ in reading.records:
+        if call.value is None and is_transaction(end.value):
+            steps = as_steps(tuple(map(plain_step, end.value)))
+            call.value = tuple((f, key, None if f in READING else value) for f, key, value in steps)
+        elif end.type == "ok" and is_transaction(call.value):
+            if end.value is False:
+                end.type = "info"
+            elif not isinstance(end.value, tuple | Record):  # It may be true, or a number.
+                bare.append((call, end))
+    # If other commits have results, these have lost theirs.
+    if not bare or any(is_transaction(record.completion.value) for record in reading.records):
+        return
+    for call, end in bare:
+        end.value = call.value
+    answers = {value for call, _ in bare for f, _, value in as_steps(call.value) if f in READING}
+    if answers == {None}:
+        yield Assumption("nil-reads", f"assumed that {_NIL_READS}", _unrecorded_answers)
+
+
+def _unrecorded_answers(file: Doubted) -> Iterator[Doubt]:
+    """A script probably records no answers if several transactions miss earlier commits."""
+    committed: dict[Value, int] = {}
+    missed = 0
+    for operation in file.history.operations:
+        steps = as_steps(operation.result)
+        keys = (key for f, key, _ in steps if f == READ and key in committed)
+        missed += any(committed[key] < operation.start for key in keys)
+        for key in (key for f, key, _ in steps if f not in READING):
+            committed.setdefault(key, operation.end or 0)
+    if missed > 1:
+        yield Doubt(_NIL_READS, "Record the answers, or repeat the steps as the `result`.", None)
 
 
 def reads_without_answers(reading: Reading) -> Iterator[Assumption]:

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from itertools import islice
+from itertools import islice, product
 from typing import Any
 
 from harness.core.depth import TOO_DEEP, not_too_deep
@@ -48,10 +48,11 @@ def read_csv(reading: Reading) -> None:
     """
     text = reading.text
     found = _header(text)
-    if found is None:
+    separator, place, names = found or ("", 0, ())
+    if "type" not in event_fields(names) and not {"start", "end"} <= operation_fields(names).keys():
         needed = "process, type and f, or f, start and end"
-        raise text.error(0, f"expected a table whose first row names the columns {needed}")
-    separator, place, names = found
+        given = f", found {', '.join(names):.100}" if names else ""
+        raise text.error(0, f"expected a table whose first row names the columns {needed}{given}")
     if place:
         reading.assume("title", f"rows above the names of the columns were left out: {place}")
     if text.content[-1] != "\n":
@@ -61,7 +62,7 @@ def read_csv(reading: Reading) -> None:
 
 def is_table(text: Text) -> bool:
     """Whether a text is a table with fields of events or operations. One of them may be missing."""
-    return _header(text, least=2) is not None
+    return _header(text) is not None
 
 
 def column_names(text: Text) -> Sequence[str]:
@@ -101,12 +102,12 @@ def _cells(text: Text) -> list[list[str]]:
     return [[cell.strip() for cell in row] for _, row in _rows(text, separator)][place + 1 :]
 
 
-def _header(text: Text, least: int = 3) -> tuple[str, int, Sequence[str]] | None:
+def _header(text: Text) -> tuple[str, int, Sequence[str]] | None:
     """The separator, the position of the row with the names of the columns, and the names.
 
-    ``least`` is the number of necessary columns that the row must have.
+    One necessary column may be missing, because the values may show the process or the function.
     """
-    for separator in _SEPARATORS:
+    for least, separator in product((3, 2), _SEPARATORS):
         with suppress(csv.Error):
             for place, (_, row) in enumerate(islice(_rows(text, separator), _TITLE_ROWS)):
                 names = [name.strip() for name in row]
@@ -158,8 +159,15 @@ def _objects(
                 raise text.error(at, f"{words}. Put values with {separator!r} in quotes")
             if len(row) < len(names) and text.content.find("\n", at) < 0:
                 raise text.error(at, f"this row is cut off: expected {len(names)} columns")
-            cells = zip(names, readers, row, strict=False)
-            yield at, {name: read(cell) for name, read, cell in cells if name}
+            cells = enumerate(zip(names, readers, row, strict=False), start=1)
+            yield (
+                at,
+                {
+                    name or f"column {number}": read(cell)
+                    for number, (name, read, cell) in cells
+                    if name or cell.strip()
+                },
+            )
     except csv.Error as error:
         raise text.error(at, f"damaged table: {error}") from None
     except RecursionError:

@@ -5,16 +5,15 @@ from __future__ import annotations
 from functools import lru_cache
 
 from harness.core.values import Value, show
-from harness.histories.entry import TYPES, Entry
-from harness.histories.field_names import event_fields, version_fields
+from harness.histories.entry import TYPES, Entry, Stray
+from harness.histories.field_names import event_fields, version_fields, version_names
 from harness.histories.reading import Reading
 from harness.histories.syntax.edn import Form, Forms, record
 from harness.histories.syntax.transaction_steps import Omissions
 
 _FIELDS = (":process", ":type", ":f", ":value", ":error")
 """The names of the fields in an event that is a vector, as in old histories of Knossos."""
-_OF_KAFKA = frozenset({":seek-to-beginning?", ":rebalance-log"})
-"""Further fields that matter in Jepsen's Kafka workload."""
+_USUAL = frozenset({*_FIELDS, ":key", ":time", ":index", ":node"})
 
 
 def read_edn(reading: Reading) -> None:
@@ -33,12 +32,14 @@ def read_edn(reading: Reading) -> None:
                 event = form
             case (_, _, _, *_):
                 event = dict(zip(_FIELDS, form, strict=False))
+                reading.ignored += [f"item {len(form)}"] if len(form) > len(_FIELDS) else []
             case _:
                 raise text.error(at, f"expected the map of an event, found {_brief(form)}")
         try:
             entry = _entry(at, event, omissions)
         except ValueError as error:
-            raise text.error(at, _other_map(event) or str(error)) from None
+            reading.strays.append(_stray(at, event, _other_map(event) or str(error)))
+            continue
         if porcupine and (entry.key is None or entry.f not in ("get", "put", "append")):
             raise text.error(at, "expected a get, put or append with its :key")
         reading.events.append(entry)
@@ -53,8 +54,7 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
         ValueError: a field is missing or wrong.
     """
     if ":process" not in event or ":f" not in event:
-        names = event_fields([name for name in event if isinstance(name, str)])
-        event = event | {f":{usual}": event[name] for usual, name in names.items()}
+        event = _with_usual_names(event)
     get = event.get
     process, kind, f = get(":process"), _name(get(":type")), _name(get(":f"))
     if type(process) is not int:
@@ -63,7 +63,9 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
         process, f = omissions.filled(process, f, get(":value"))
     if process is None:
         found = _brief(get(":process"))
-        raise ValueError(f"expected :process with a number or a name, found {found}")
+        names = ", ".join(f":{name}" for name, _ in _others(event))
+        advice = f". If it is in one of {names:.100}, rename this field" if names else ""
+        raise ValueError(f"expected :process with a number or a name, found {found}{advice}")
     if kind not in TYPES:
         found = _brief(get(":type"))
         raise ValueError(f"expected :type with :invoke, :ok, :fail or :info, found {found}")
@@ -82,8 +84,33 @@ def _entry(at: int, event: dict[Value, Value], omissions: Omissions) -> Entry:
         get(":error"),
         _name(get(":node")),
         *version_fields(event),
-        () if _OF_KAFKA.isdisjoint(event) else tuple((it[1:], get(it)) for it in _OF_KAFKA),
+        () if event.keys() <= _USUAL else _others(event),
     )
+
+
+def _with_usual_names(event: dict[Value, Value]) -> dict[Value, Value]:
+    names = event_fields([name for name in event if isinstance(name, str)])
+    usual: dict[Value, Value] = {name: f":{field}" for field, name in names.items()}
+    if "result" in names:  # In EDN, the result is the value of a completion.
+        del usual[names["result"]]
+    return {usual.get(name, name): value for name, value in event.items()}
+
+
+def _others(event: dict[Value, Value]) -> tuple[tuple[str, Value], ...]:
+    """The fields without a usual name, with their values."""
+    versions = filter(None, version_names(tuple(event)))
+    known = _USUAL.union(versions)
+    return tuple(
+        (_name(name) or show(name), value) for name, value in event.items() if name not in known
+    )
+
+
+def _stray(at: int, event: dict[Value, Value], error: str) -> Stray:
+    get = _with_usual_names(event).get
+    process = get(":process")
+    process = process if type(process) is int else _name(process)
+    has_data = get(":key") is not None or get(":value") is not None
+    return Stray(at, process, _name(get(":type")), _name(get(":f")), has_data, error)
 
 
 @lru_cache(maxsize=1000)

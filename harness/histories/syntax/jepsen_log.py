@@ -65,7 +65,7 @@ _EXAMPLE = "0 :invoke :write 3"
 
 
 def read_jepsen_log(reading: Reading, *, cut_off: bool = False) -> None:
-    """Reads the events of a log. The records of other loggers are skipped.
+    """Reads the events of a log. The records of other loggers are left out.
 
     With ``cut_off``, a last line without a line end is left out even if it looks complete.
 
@@ -79,10 +79,7 @@ def read_jepsen_log(reading: Reading, *, cut_off: bool = False) -> None:
     plain = first["head"] is None
     half = text.content.rfind("\n") + 1
     reading.events, strays = _read(text, 0, half, plain=plain)
-    if strays:
-        lines = f"{len(strays)} lines" if len(strays) > 1 else "1 line"
-        words = f"{lines} without an operation left out, the first is line {text.line(strays[0])}"
-        reading.assume("other-lines", words)
+    reading.left_out += strays
     last: list[Entry] = []
     with suppress(FormatError):
         last, _ = _read(text, half, len(text.content), plain=plain)
@@ -108,10 +105,7 @@ def _read(text: Text, start: int, stop: int, *, plain: bool) -> tuple[list[Entry
         if record is None:
             strays += _strays(text, start, end, plain=plain, alone=plain)
             continue
-        if record["process"] is None:
-            _strays(text, record.start(), end, plain=plain)
-            continue
-        if record["head"] is None and not plain:
+        if record["process"] is None or (record["head"] is None and not plain):
             strays += _strays(text, record.start(), end, plain=plain)
             continue
         kind, rest = record["type"], text.content[record.end() : end]

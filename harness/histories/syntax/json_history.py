@@ -6,25 +6,41 @@ The events are on one line each, in a list, or in a list within an object.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
-from itertools import chain
+from itertools import chain, islice
 from json import JSONDecodeError, JSONDecoder
-from typing import Any, TypeAlias
+from typing import Any
 
 from harness.core.depth import MAX_DEPTH, TOO_DEEP, is_too_deep
-from harness.histories.entry import TYPES, Answer, Entry, name_of, process_of
-from harness.histories.field_names import Fields, other_fields, unusual_fields, version_fields
+from harness.histories.entry import TYPES, Answer, Entry, Stray, name_of, process_of
+from harness.histories.field_names import (
+    Fields,
+    event_fields,
+    operation_fields,
+    other_fields,
+    unusual_fields,
+    version_fields,
+)
 from harness.histories.jsonl import frozen
 from harness.histories.reading import CUT_OFF, Reading
+from harness.histories.reasons import Reason, reason_of
 from harness.histories.source import Text
 from harness.histories.syntax.jepsen_log import read_jepsen_log
 from harness.histories.syntax.operation_records import is_operation, read_operations
+from harness.histories.syntax.other_names import (
+    Object,
+    Objects,
+    process_field,
+    renamed,
+    steps_field,
+    whole_transactions,
+)
 from harness.histories.syntax.porcupine_events import is_porcupine_event, joined
 from harness.histories.syntax.transaction_steps import Omissions, is_transaction
 
-Object: TypeAlias = Mapping[str, Any]
-
+_HEAD = 100
+"""This number of first objects must show what kind of records a file has."""
 _BLANK = re.compile(r"[\s,:]*")
 _HALF_WORD = re.compile(r"\s*(?:-|\.|[eE][+-]?|t|tr|tru|f|fa|fal|fals|n|nu|nul)?\Z")
 _DECODE = JSONDecoder(parse_constant=str).raw_decode
@@ -58,9 +74,11 @@ def read_objects(reading: Reading, objects: Iterator[tuple[int, Object]]) -> Non
     Raises:
         FormatError: an object is none of these.
     """
-    if (head := next(objects, None)) is None:
+    head = [*islice(objects, _HEAD)]
+    if not head:
         return
-    first, objects = head[1], chain([head], objects)
+    objects = chain(head, objects)
+    first = next((data for _, data in head if _is_entry(data)), head[0][1])
     if "logger_name" in first and reading.format == "json":
         messages = (f"{line.get('logger_name')}: {line.get('message')}" for _, line in objects)
         content = "".join(message.replace("\n", " ") + "\n" for message in messages)
@@ -68,20 +86,52 @@ def read_objects(reading: Reading, objects: Iterator[tuple[int, Object]]) -> Non
         read_jepsen_log(reading)
     elif is_porcupine_event(first):
         reading.change(timed=False)
-        read_operations(reading, joined(reading.text, objects))
-    elif is_operation(first) and not _is_call(first):
-        read_operations(reading, objects)
-        if reading.assumes(CUT_OFF):
-            # Clients often record an operation when it ends.
-            words = (
-                "the file is cut off. A missing write may explain a read, so pass the whole file"
-            )
-            raise reading.text.error(len(reading.text.content), words)
+        read_operations(reading, joined(reading, objects))
     else:
-        _read_events(reading, objects)
+        _read_records(reading, _with_usual_names(reading, head, objects))
 
 
-def _read_events(reading: Reading, objects: Iterable[tuple[int, Object]]) -> None:
+def _with_usual_names(reading: Reading, head: Objects, objects: Objects) -> Objects:
+    """Renames the fields with the steps and with the process, if only their values show them."""
+    first = next((data for _, data in head if _is_entry(data) or _has_type(data)), {})
+    with_steps = next((data for _, data in head if steps_field(data)), None)
+    if with_steps is not None:
+        steps = steps_field(with_steps) or ""
+        names = event_fields([*with_steps])
+        if "value" not in names and steps != names.get("result"):
+            objects = renamed(objects, steps, "value")
+            reading.assume("field-as-steps", f"the field {steps} counts as the steps")
+        if not _has_type(with_steps) or (is_operation(with_steps) and not _is_call(with_steps)):
+            return whole_transactions(objects)
+    if any("process" in _plain(data) for _, data in head) or is_operation(first):
+        return objects
+    objects = [*objects]
+    events = [(_type(_plain(data)["type"]), data) for _, data in objects if _has_type(data)]
+    calls = [
+        (kind == "invoke", data) for kind, data in events if kind != "info" or "f" in _plain(data)
+    ]
+    if calls and (process := process_field(calls)):
+        reading.assume("field-as-process", f"the field {process} counts as the process")
+        return renamed(objects, process, "process")
+    return objects
+
+
+def _read_records(reading: Reading, objects: Objects) -> None:
+    """Reads events or operations. The first one decides."""
+    objects = iter(objects)
+    head = [*islice(objects, _HEAD)]
+    first = next((data for _, data in head if _is_entry(data)), {})
+    if not is_operation(first) or _is_call(first):
+        _read_events(reading, chain(head, objects))
+        return
+    read_operations(reading, chain(head, objects))
+    if reading.assumes(CUT_OFF):
+        # Clients often record an operation when it ends.
+        words = "the file is cut off. A missing write may explain a read, so pass the whole file"
+        raise reading.text.error(len(reading.text.content), words)
+
+
+def _read_events(reading: Reading, objects: Objects) -> None:
     calls: dict[int | str, Entry] = {}
     called: dict[int | str, str] = {"nemesis": ""}
     omissions, answers = Omissions(), []
@@ -89,14 +139,11 @@ def _read_events(reading: Reading, objects: Iterable[tuple[int, Object]]) -> Non
         usual = data.keys() <= _USUAL  # This condition only saves time.
         event = data if usual else _plain(data)
         if (entry := _entry(at, event, called, omissions)) is None:
-            needed = "an event with process, type and f, or an operation with start and end"
-            raise reading.text.error(at, f"expected {needed}, found {_brief(event)}{_hint(event)}")
+            reading.strays.append(_stray(at, data))
+            continue
         called[entry.process], value = entry.f, event.get("value")
         if not usual:
-            entry.version, entry.condition = map(frozen, version_fields(event))
-            entry.others = other_fields(data, event=True)
-            if entry.type != "invoke" and (value is None or "value" not in data):
-                value = event.get("result", value)
+            value = _add_other_fields(entry, data, event)
         entry.value = frozen(value)
         if entry.type == "invoke":
             calls[entry.process] = entry
@@ -105,6 +152,27 @@ def _read_events(reading: Reading, objects: Iterable[tuple[int, Object]]) -> Non
         reading.events.append(entry)
     reading.answers = answers
     reading.numbered = all(it.index is not None for it in reading.events)
+
+
+def _add_other_fields(entry: Entry, data: Object, event: Object) -> Any:
+    """Adds the fields that most events do not have. Returns the argument or the result."""
+    value = event.get("value")
+    entry.version, entry.condition = map(frozen, version_fields(event))
+    entry.others = other_fields(data, event=True)
+    if entry.type != "invoke" and (value is None or "value" not in data):
+        return event.get("result", value)
+    if event.get("result") is not None and name_of(event["type"]) not in _RETURNS:
+        entry.others += ((event_fields([*data])["result"], frozen(event["result"])),)
+    return value
+
+
+def _stray(at: int, data: Object) -> Stray:
+    event = _plain(data)
+    process, kind, f = (frozen(event.get(name)) for name in _NAMES)
+    needed = "an event with process, type and f, or an operation with start and end"
+    error = f"expected {needed}, found {_brief(data)}{_hint(event)}"
+    has_data = event.get("key") is not None or event.get("value") is not None
+    return Stray(at, process_of(process), _type(kind), name_of(f), has_data, error)
 
 
 def _entry(
@@ -124,6 +192,8 @@ def _entry(
         return None
     key, index, error, node = frozen(get("key")), get("index"), frozen(get("error")), get("node")
     index, node = index if type(index) is int else None, node if isinstance(node, str) else None
+    if kind == "info" and name_of(get("type")) == "error":
+        kind = "fail" if reason_of(error) in (Reason.VALUE, Reason.VERSION) else kind
     return Entry(at, process, kind, f, None, key, get("time"), index, error, node)
 
 
@@ -133,7 +203,9 @@ def _answer(call: Entry, completion: Entry, event: Object, result: Any) -> Answe
     data |= {name: event[name] for name, _ in completion.others}
     if "value" in event and event.get("result") is not None:
         data |= {"value": event["value"], "result": event["result"]}
-    completion.others = other_fields(data, event=False)
+    names = operation_fields([*data])
+    times = [field for field in completion.others if field[0] in map(names.get, ("start", "end"))]
+    completion.others = (*times, *other_fields(data, event=False))
     return Answer(call, completion, Fields(data))
 
 
@@ -144,9 +216,15 @@ def _type(data: object) -> str | None:
     return name if name is None else _TYPES.get(name, name)
 
 
-def _brief(event: Object) -> str:
-    shown = [f"{name} {event[name]!r}"[:40] for name in _NAMES if name in event]
-    return ", ".join(shown or [f"the fields {', '.join(event)}"[:60]])
+def _brief(data: Object) -> str:
+    """The process, type and function of an object. If one is missing, also its other fields."""
+    names = event_fields([*data])
+    usual = {names[field]: field for field in _NAMES if field in names}
+    shown = [f"{field} {data[name]!r}"[:40] for name, field in usual.items()]
+    others = [name for name in data if name not in usual]
+    if len(usual) < len(_NAMES) and others:
+        shown.append(f"the fields {', '.join(others)}"[:120])
+    return ", ".join(shown) or "no fields"
 
 
 def _hint(event: Object) -> str:
@@ -209,12 +287,22 @@ def _beginning(reading: Reading) -> tuple[int, bool]:
     if len(lists) > 1:
         raise text.error(lists[1], "a second list of events: which one is the history?")
     if lists:
+        reading.ignored += _beside_events(first or {}, _peek(content, lists[0])[0]) or []
         return lists[0], True
     following = _after_blanks(content, end)
-    if first is not None and _is_entry(_peek(content, following)[0]):
-        reading.assume("title", f"line {text.line(at)} is not an event and was left out")
+    if first is not None and _is_entry(_peek(content, following)[0]) and not _has_type(first):
+        reading.left_out.append(at)
         return following, False
     return at, False
+
+
+def _beside_events(wrapper: Object, first: Object | None) -> list[str] | None:
+    """The fields around the list that begins with an object. None if there is no such list."""
+    for name, value in wrapper.items():
+        inner = _beside_events(value, first) if isinstance(value, dict) else None
+        if inner is not None or (isinstance(value, list) and value[:1] == [first]):
+            return [*(inner or ()), *(other for other in wrapper if other != name)]
+    return None
 
 
 def _lists_of_events(content: str, at: int) -> list[int]:
@@ -232,7 +320,7 @@ def _lists_of_events(content: str, at: int) -> list[int]:
             names.add(name)
             at = _after_blanks(content, end)
             first = _after_blanks(content, at + 1)
-            if content[at : at + 1] == "[" and _is_entry(_peek(content, first)[0]):
+            if content[at : at + 1] == "[" and _begins_with_entry(content, first):
                 found.append(first)
             elif content[at : at + 1] == "{":
                 within.append(at)
@@ -243,6 +331,16 @@ def _lists_of_events(content: str, at: int) -> list[int]:
     if found or names & _OF_RESULTS:
         return found
     return [start for inner in within for start in _lists_of_events(content, inner)]
+
+
+def _begins_with_entry(content: str, at: int) -> bool:
+    """Whether a list has an event among its first objects. Others may mark a phase."""
+    for _ in range(_HEAD):
+        data, end = _peek(content, at)
+        if data is None or _is_entry(data):
+            return data is not None
+        at = _after_blanks(content, end)
+    return False
 
 
 def _peek(content: str, at: int) -> tuple[Object | None, int]:
@@ -256,8 +354,17 @@ def _peek(content: str, at: int) -> tuple[Object | None, int]:
 def _is_entry(data: Object | None) -> bool:
     """Whether a JSON object is an event, an operation or a record of a log."""
     return data is not None and (
-        _is_event(data) or "logger_name" in data or is_operation(data) or is_porcupine_event(data)
+        _is_event(data)
+        or "logger_name" in data
+        or is_operation(data)
+        or is_porcupine_event(data)
+        or steps_field(data) is not None
     )
+
+
+def _has_type(data: Object) -> bool:
+    """Whether an object has the type of an event."""
+    return _type(frozen(_plain(data).get("type"))) in TYPES
 
 
 def _is_call(data: Object) -> bool:

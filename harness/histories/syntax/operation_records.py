@@ -13,10 +13,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from harness.core.values import freeze
-from harness.histories.entry import Answer, Entry, name_of, process_of
+from harness.histories.entry import Answer, Entry, Stray, name_of, process_of
 from harness.histories.field_names import Fields
 from harness.histories.reading import Reading
-from harness.histories.source import Text
 
 CODES = {0: "get", 1: "put", 2: "append"}
 """The functions that Porcupine's examples represent by numbers."""
@@ -38,21 +37,25 @@ def read_operations(reading: Reading, objects: Iterable[tuple[int, Mapping[str, 
     """
     records: list[Answer] = []
     for at, data in objects:
-        call = _call(reading.text, at, fields := Fields(data))
+        fields = Fields(data)
+        call = _call(at, fields)
+        if isinstance(call, Stray):
+            reading.strays.append(call)
+            continue
         end = Entry(at, call.process, "ok", call.f, time=fields.get("end"))
         records.append(Answer(call, end, fields))
-    if not any("end" in it.fields for it in records):
-        words = "the operations have no end. Add the time as the field `end`"
-        raise reading.text.error(records[0].call.at, words)
     reading.answers = reading.records = records
     reading.events = [it.call for it in records] + [it.completion for it in records]
+    if records and not any("end" in it.fields for it in records):
+        words = "the operations have no end. Add the time as the field `end`"
+        raise reading.text.error(records[0].call.at, words)
     for index, event in enumerate(reading.events):
         event.index = index
     words = "each record is one operation, and counts as an invoke and a completion"
     reading.assume("records", words)
 
 
-def _call(text: Text, at: int, fields: Fields) -> Entry:
+def _call(at: int, fields: Fields) -> Entry | Stray:
     request, node = fields.request(), fields.get("node")
     given = fields.get("process")
     process = process_of(given) if isinstance(given, int | float | str) else None
@@ -62,7 +65,11 @@ def _call(text: Text, at: int, fields: Fields) -> Entry:
         f = CODES.get(1 - f if isinstance(f, bool) else f)
         f = "cas" if f == "append" and "new" in request else f
     if not isinstance(f, str) or not (f := name_of(f)) or fields.get("start") is None:
-        raise text.error(at, "expected an operation with its function and its start")
+        has_data = request.get("key") is not None or request.get("value") is not None
+        # A record with a start and data is a call, although its function is missing.
+        kind = "invoke" if fields.get("start") is not None and has_data else None
+        error = "expected an operation with its function and its start"
+        return Stray(at, process, kind, name_of(freeze(f)), has_data, error)
     return Entry(
         at,
         "" if process is None else process,

@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from harness.histories.source import Text
+from harness.histories.reading import Reading
+
+_FIELDS = ("ClientId", "Kind", "Value", "Id")
 
 
 def is_porcupine_event(data: Mapping[str, Any]) -> bool:
@@ -17,7 +19,7 @@ def is_porcupine_event(data: Mapping[str, Any]) -> bool:
 
 
 def joined(
-    text: Text, objects: Iterable[tuple[int, Mapping[str, Any]]]
+    reading: Reading, objects: Iterable[tuple[int, Mapping[str, Any]]]
 ) -> list[tuple[int, Mapping[str, Any]]]:
     """Combines each call and its return to an operation (``porcupine.Operation``).
 
@@ -26,10 +28,12 @@ def joined(
     Raises:
         FormatError: an object is not such an event, or a return has no call.
     """
+    text = reading.text
     operations: dict[object, tuple[int, dict[str, Any]]] = {}
     for place, (at, event) in enumerate(objects):
         if not is_porcupine_event(event):
             raise text.error(at, "expected an event of Porcupine with Kind, Value and Id")
+        reading.ignored += [name for name in event if name not in _FIELDS]
         name, value = str(event["Id"]), event["Value"]
         if not event["Kind"]:
             call = {"ClientId": event.get("ClientId"), "Input": value, "Call": place}

@@ -22,7 +22,7 @@ from harness.core.run import Adequacy, RunRecord
 from harness.core.services import Service, data_services, service_names
 from harness.core.steps import only_reads
 from harness.core.transactions import TXN
-from harness.histories.guesses.statuses import Status, status_of
+from harness.histories.statuses import Status, status_of
 from harness.runs.judge import transaction_adequacy
 
 MAX_INEFFECTIVE_SHARE = 0.1

@@ -99,6 +99,25 @@ def test_python_reads_files_whose_meaning_depends_on_all_values(tmp_path, text):
     assert not compare(path)
 
 
+@pytest.mark.parametrize(
+    ("call", "completion", "compiled"),
+    [
+        (":id 1", ":id 1", True),
+        ("", ":error :cas-failed :debug 1", True),
+        ("", ":current nil", False),
+        ("", ":error :cas-failed :reason nil", False),
+        (":table nil", "", False),
+    ],
+)
+def test_python_reads_other_fields_only_if_their_values_may_matter(
+    tmp_path, call, completion, compiled
+):
+    event = "{:process 0 :type %s :f :cas :key 7 :value [1 2] :time %d %s}\n"
+    text = event % (":invoke", 1, call) + event % (":fail", 2, completion)
+    (path := tmp_path / "history").write_text(text)
+    assert compare(path) == compiled
+
+
 @pytest.mark.parametrize("seed", [0, in_soak(1), in_soak(2)])
 def test_random_files(tmp_path, seed):
     rng, path = random.Random(seed), tmp_path / "history"

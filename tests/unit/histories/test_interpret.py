@@ -112,7 +112,10 @@ def test_a_process_with_only_info_events_is_a_nemesis() -> None:
         (8, ":a"),
         (7, None),
     ]
-    assert history.warnings == ("processes with names are numbered: writer is 8",)
+    assert history.warnings == (
+        "processes with names are numbered: writer is 8",
+        "2 lines without an operation left out, the first is line 1",
+    )
 
 
 def test_events_keep_their_index() -> None:

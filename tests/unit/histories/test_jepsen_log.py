@@ -90,7 +90,7 @@ def test_other_loggers_and_what_they_print_are_skipped() -> None:
         "   :last-op {:process 0, :type :ok, :f :write, :value 3}}}",
     )
     assert summary(history) == [("write 3", "info", "indeterminate: no leader")]
-    assert history.warnings == ()
+    assert history.warnings == ("9 lines without an operation left out, the first is line 1",)
 
 
 def test_a_value_may_have_several_lines() -> None:

@@ -54,7 +54,10 @@ def test_every_arrangement_gives_the_same_history(text: str) -> None:
     history = read(text)
     assert summary(history) == [(0, "write {a [1 nil]}", "ok"), (1, "read → {a [1 nil]}", "ok")]
     assert [item.index for item in history.operations] == [0, 3]
-    assert history.warnings == ()
+    beside = (
+        "name, nodes, results" if '"name"' in text else "n, results" if "valid?" in text else ""
+    )
+    assert history.warnings == ((f"these fields are not judged: {beside}",) if beside else ())
 
 
 @pytest.mark.parametrize(
@@ -112,7 +115,7 @@ def test_jepsens_log_in_json() -> None:
 def test_a_first_object_without_an_event_is_left_out() -> None:
     found = recorded('{"test": "x", "nodes": 3}\n' + LINES)
     assert len(found.history) == 2
-    assert warned(found) == ["title 1"]
+    assert warned(found) == ["other-lines 1 1"]
 
 
 @pytest.mark.parametrize(

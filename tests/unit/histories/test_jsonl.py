@@ -82,7 +82,7 @@ def test_a_minimal_file_of_another_tool() -> None:
     assert (write.index, write.start, write.end) == (0, 0, 3)
     assert (seen.index, seen.start, seen.end, seen.result) == (1, 1, 2, 3)
     assert not history.timed
-    assert history.warnings == ()
+    assert history.warnings == ("these fields are not judged: colour",)
 
 
 def test_times_that_go_back_sort_the_events() -> None:
@@ -132,7 +132,10 @@ def test_the_nemesis_and_processes_with_names() -> None:
         (8, 1, 1, 4),
         (7, 5, 5, None),
     ]
-    assert history.warnings == ("processes with names are numbered: writer is 8",)
+    assert history.warnings == (
+        "processes with names are numbered: writer is 8",
+        "events of processes that never call are left out: 1",
+    )
     for kind in ("ok", "fail"):
         with pytest.raises(FormatError, match=r"2:1: there is no open call of process chaos"):
             read(f'{{"type":"{kind}","process":"chaos"}}')
