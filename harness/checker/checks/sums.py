@@ -1,23 +1,25 @@
 """Increments that return the value of their counter, as Redis' ``INCR`` does.
 
 While a counter only grows, each increment returns a higher number than the ones before it. This is
-true for the new value as well as for the old one. The reverse holds while it only falls.
+true for the new value as well as for the old one. The reverse holds while it only falls. Between
+two of these numbers, the counter cannot have moved further than the increments explain.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, pairwise
 
 from harness.checker.anomalies.results import anomaly, counted, of_key, result_of
 from harness.core import findings
 from harness.core.columns import by_key
-from harness.core.operations import History, Operation
+from harness.core.operations import History, Operation, Outcome
 from harness.core.protocols import Evidence, Limits
 from harness.core.verdict import Anomaly, CheckResult
 
 
 class SumCheck:
-    """Finds numbers in :attr:`History.sums` that were returned twice, or that go back."""
+    """Finds numbers in :attr:`History.sums` that were returned twice, go back or jump."""
 
     name = "sums"
     description = "Each increment of a counter returns a higher number than the ones before it."
@@ -26,7 +28,7 @@ class SumCheck:
         """Runs the check, in O(n log n) for n operations."""
         history = evidence.history
         keys = comparable(history)
-        found = (it for some in keys for it in _wrong(some, history.sums))
+        found = chain(*(_wrong(some, history.sums) for some in keys), _jumps(history, keys))
         return result_of(self.name, found, counted(sum(map(len, keys)), "increment"), None, {})
 
 
@@ -75,3 +77,47 @@ def _wrong(increments: Sequence[Operation], sums: Mapping[int, int]) -> Iterator
             )
             yield anomaly(findings.COUNTER_GOING_BACK, words, [it, latest])
         before, latest = it, max(latest, it, key=lambda one: one.start)
+
+
+def _jumps(history: History, counters: Sequence[Sequence[Operation]]) -> Iterator[Anomaly]:
+    """The sums that are too far from the previous one, if at least half of the others fit."""
+    sums = history.sums
+    # If all amounts are 1, the revisions of a store with several keys look like sums with jumps.
+    amounts = {_amount(increment) for increments in counters for increment in increments}
+    keys = by_key(history.operations) if counters else {}
+    if amounts == {1} and len(keys) > 1 and len({*sums.values()}) == len(sums):
+        return
+    for increments in counters:
+        calls = keys[increments[0].call.key]
+        unseen = [
+            call
+            for call in calls
+            if _direction(call) and call.outcome is not Outcome.FAIL and call.index not in sums
+        ]
+        slack = sum(map(_amount, unseen))
+        ordered = sorted(increments, key=lambda call: sums[call.index] * _direction(call))
+        fitting = int(_follows_known_value(ordered[0], sums[ordered[0].index], calls))
+        jumps = []
+        for before, after in pairwise(ordered):
+            step = abs(sums[after.index] - sums[before.index])
+            fitting += step in (_amount(before), _amount(after))
+            if step > max(_amount(before), _amount(after)) + slack:
+                jumps.append((before, after))
+        for before, after in jumps if fitting >= len(jumps) else ():
+            words = (
+                f"Two increments{of_key(after.call.key)} returned {sums[before.index]} and "
+                f"{sums[after.index]}, but their amounts were {_amount(before)} and "
+                f"{_amount(after)}. No other increment explains the difference."
+            )
+            yield anomaly(findings.SURPLUS, words, [before, after])
+
+
+def _amount(increment: Operation) -> int:
+    return abs(increment.call.value) if isinstance(increment.call.value, int) else 1
+
+
+def _follows_known_value(first: Operation, number: int, calls: Sequence[Operation]) -> bool:
+    """Whether the first sum is the amount added to 0, or to a value that was read or written."""
+    known = {0, *(call.result for call in calls)}
+    known |= {call.call.value for call in calls if not _direction(call)}
+    return number - _direction(first) * _amount(first) in known

@@ -21,10 +21,13 @@ from harness.checker.models.initial_states import (
 from harness.checker.models.leases import lease
 from harness.checker.models.semaphores import semaphore
 from harness.core.errors import UsageError
+from harness.core.logs import LOG
 from harness.core.operations import MISMATCH
 from harness.core.plugins import declared
+from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.user_code import add_user_module
-from harness.core.values import Value, freeze
+from harness.core.values import Value, freeze, show
+from harness.core.watches import WATCH
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -79,7 +82,8 @@ _INITIAL = {"initial": "the initial value (default: empty); any: unknown"}
 _LOCKED = {"initial": "free (default); any: unknown"}
 _FAILED_CAS = {
     "failed_cas": "the failed cas that found another value: those with the error mismatch "
-    "(default); observed: also those without an error; ignored: none"
+    "(default); observed: also those without an error; ignored: none",
+    "mismatch": "another error of a cas that found another value, or a JSON list of errors",
 }
 _RULES = {"read_nil": "value (default); any: a read of nil proves nothing"} | _FAILED_CAS
 
@@ -105,7 +109,10 @@ def _with_initial(
 def _mismatches(options: Options) -> frozenset[str | None]:
     """The errors of a cas that failed because the value was not the expected one."""
     errors = {None: (MISMATCH,), "observed": (MISMATCH, None), "ignored": ()}
-    return frozenset(errors[options.choice("failed_cas", "observed", "ignored")])
+    given = options.value("mismatch", ())
+    named = given if isinstance(given, tuple) else (given,)
+    texts = (error.removeprefix(":") if isinstance(error, str) else show(error) for error in named)
+    return frozenset((*errors[options.choice("failed_cas", "observed", "ignored")], *texts))
 
 
 def _register(name: str, options: Options, *, cas: bool) -> Model:
@@ -132,7 +139,7 @@ def _number(name: str, options: Options) -> Model:
         # With initial=any, UNSEEN stands for a number so high that no operation can observe it.
         if not isinstance(initial, int) and initial is not UNSEEN:
             raise UsageError("the initial value of a number must be a whole number")
-        return structures.number(name, initial)
+        return structures.number(name, initial, _mismatches(options))
 
     return _with_initial(options, make, 0, observed_states(structures.without_added))
 
@@ -216,7 +223,7 @@ MODELS: Mapping[str, Entry] = {
     ),
     "number": Entry(
         "a number for each key: read, write, delete, cas, add (increment, inc)",
-        {"initial": "the initial value (default: 0); any: unknown"},
+        {"initial": "the initial value (default: 0); any: unknown"} | _FAILED_CAS,
         _number,
         ("register", "counter"),
     ),
@@ -266,6 +273,13 @@ MODELS: Mapping[str, Entry] = {
 }
 
 
+OTHER_MODELS: Mapping[str, str] = {
+    **TRANSACTION_MODELS,
+    LOG: "a log for each key, as in Kafka: send, poll, consume, commit",
+    WATCH.name: "the changes of each key: write, delete, watch, listen",
+}
+"""The models that have their own checks instead of a :class:`Model`, with their descriptions."""
+
 PLUGGED: dict[str, Model] = {}
 """Models from files of the user, by name. They cannot replace a built-in model."""
 
@@ -279,6 +293,12 @@ def loss_checks(model: str) -> tuple[str, ...]:
 def external() -> Mapping[str, EntryPoint]:
     """Models from other packages, by name. Each entry point refers to a :class:`Model`."""
     return {name: point for name, point in declared("models").items() if name not in MODELS}
+
+
+def check_name(text: str) -> None:
+    """Raises UsageError unless ``--model`` accepts this text."""
+    if text not in OTHER_MODELS:
+        parse_model(text)
 
 
 def known() -> list[str]:
@@ -314,8 +334,10 @@ def parse_model(text: str) -> Model:
 
 
 def _external(name: str, options: str) -> Model:
-    if name not in known():
-        raise UsageError(f"unknown model {name!r}; known: {', '.join(known())}")
+    if name in OTHER_MODELS and not options:
+        raise UsageError(f"model {name} does not fit these operations")
+    if name not in (names := [*known(), *OTHER_MODELS]):
+        raise UsageError(f"unknown model {name!r}; known: {', '.join(names)}")
     if options:
         raise UsageError(f"model {name} has no option {options!r}; it has: none")
     if name in PLUGGED:

@@ -39,7 +39,7 @@ from harness.checker.models.registers import (
 from harness.checker.search.monitors.queues import bag, fifo
 from harness.checker.search.monitors.sets import growing_set
 from harness.core.columns import distinct, having, of_form, unmatched
-from harness.core.operations import PLAIN_READS, Operation, Outcome
+from harness.core.operations import MISMATCH, PLAIN_READS, Operation, Outcome
 from harness.core.values import EXACT, Value, freeze, show
 
 
@@ -280,14 +280,17 @@ def counter(name: str, initial: int, unmade: int) -> Model:
     return built_in(model, "counter", initial, nil_number=unmade) if abs(unmade) < EXACT else model
 
 
-def number(name: str, initial: State = 0) -> Model:
+def number(
+    name: str, initial: State = 0, mismatches: frozenset[str | None] = frozenset({MISMATCH})
+) -> Model:
     """A number for each key, with the functions of a counter and of a register.
 
-    A number that does not exist counts as 0.
+    A number that does not exist counts as 0. ``mismatches`` are the errors of a cas that found
+    another number.
     """
 
     def to_action(operation: Operation) -> Action | None:
-        action = action_of(operation)
+        action = action_of(operation, mismatches)
         match action:
             case Action(f="add" | "increment" | "inc"):
                 return action._replace(f="add", value=_delta(action))

@@ -25,27 +25,34 @@ from harness.core import logs
 from harness.core.columns import of_form, samples
 from harness.core.errors import UsageError
 from harness.core.isolation import BETWEEN, ISOLATION_LEVELS, OTHER_NAMES, STRICT_SERIALIZABLE
-from harness.core.operations import History, Outcome, register, written
+from harness.core.operations import Call, History, Operation, Outcome, register, written
 from harness.core.outcome import RunOutcome
 from harness.core.protocols import Checker, Evidence
 from harness.core.run import Adequacy, Ending
 from harness.core.steps import READING, as_steps, steps_of
 from harness.core.transactions import INIT, RW_REGISTER, TRANSACTION_MODELS, TXN
-from harness.core.values import Value
+from harness.core.values import Record, Value
 from harness.core.verdict import LINEARIZABLE, OBJECT_PROMISES, CheckResult, Verdict, gravest
 from harness.core.watches import LISTEN, REQUEST_PROGRESS, WATCH
 from harness.histories.guesses.kafka import KAFKA
 from harness.histories.guesses.order import for_model
 from harness.histories.guesses.streams import earlier_data
+from harness.histories.jsonl import Header
 from harness.histories.memory_cap import within_memory
 from harness.histories.reading import Assumption, Doubt, Recorded
 from harness.runs.judge.history_adequacy import why_untested
+from harness.runs.judge.refusals import with_unclear_refusals
 from harness.runs.judge.run_checks import Choices, Judged, judged_history, run_timed
 
 HINT_S = 2.0
 """The time limit for finding out whether another initial state explains a violation."""
 EARLY = 1000
 """This is tried only if one of this number of first operations has read an unwritten value."""
+_LOG_FUNCTIONS = logs.REQUIRED | logs.OPTIONAL
+_POLLS = (logs.POLL, logs.CONSUME)
+_WATCHING = frozenset({WATCH.name, LISTEN.name, REQUEST_PROGRESS.name})
+_READING = frozenset({"read", "cas"})
+"""The functions among watches that only the model of an object can judge."""
 
 
 def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -59,7 +66,7 @@ def judge_history(path: Path, recorded: Recorded, choices: Choices) -> Judged:
         recorded = for_model(recorded, "answers")
         judged = _judge_readings(path, recorded, choices)
         if judged.outcome is RunOutcome.PASSED:
-            return _if_tested(judged)
+            return _if_certain(_if_tested(judged), recorded, choices)
         return _with_initial_hint(judged, recorded, choices)
 
 
@@ -70,6 +77,27 @@ def _if_tested(judged: Judged) -> Judged:
     words = f"The history shows too little: {why}"
     ending = Ending.of(RunOutcome.INCONCLUSIVE, words, Adequacy((why,)))
     return replace(judged, record=replace(judged.record, ending=ending))
+
+
+def _if_certain(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
+    """A pass counts only if no guess about the file hides a violation."""
+    if judged.outcome is not RunOutcome.PASSED:
+        return judged
+    choices = replace(choices, limits=explaining(choices.limits), verdict_only=True)
+    for doubt in recorded.doubts_of_pass():
+        if _outcome_otherwise(doubt, judged.path, recorded, choices) is RunOutcome.BROKEN:
+            words = f"The history passes only if {doubt.assumption}. {doubt.advice}"
+            return judged.undecided(words)
+    if recorded.header.origin_monotonic_ns:  # The harness records each failed comparison as such.
+        return judged
+    # A pass must not wait long for a search that only decides about a message.
+    limits = choices.limits.at_most(HINT_S + 2 * judged.check_ms / 1000)
+
+    def check(model: str) -> RunOutcome | None:
+        doubt = Doubt("", "", recorded.history, model=model)
+        return _outcome_otherwise(doubt, judged.path, recorded, replace(choices, limits=limits))
+
+    return with_unclear_refusals(judged, check)
 
 
 def _with_initial_hint(judged: Judged, recorded: Recorded, choices: Choices) -> Judged:
@@ -150,8 +178,10 @@ def _judge(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     model, called = choices.model or recorded.header.model, recorded.history.called()
     if model in (None, "bank") and {*called} >= {"transfer", "read"}:
         return _judge_bank(path, recorded, choices)
-    if model is None and _is_log(recorded):
-        return _judge_stream(recorded, partial(_judge_log, path, choices=choices))
+    if model == logs.LOG or (model is None and _is_log(recorded)):
+        return _judge_stream(
+            for_model(recorded, "logs"), partial(_judge_log, path, choices=choices)
+        )
     transactions = model is None and TXN in called and {*called} <= {TXN, INIT}
     if TXN not in called and choices.promise == STRICT_SERIALIZABLE:
         choices = replace(choices, promise=LINEARIZABLE)  # For single operations it is the same.
@@ -171,11 +201,30 @@ def _is_log(recorded: Recorded) -> bool:
     """Queues also have ``send`` and ``poll``, but their polls return no pairs with offsets."""
     if any(it.id == KAFKA for it in recorded.assumptions):
         return True
-    return recorded.history.called().keys() <= logs.REQUIRED | logs.OPTIONAL and any(
-        (op.result or logs.is_offset(op.call.value)) and logs.are_records(op.result)
-        for op in samples(recorded.history.operations)
-        if op.call.f in (logs.POLL, logs.CONSUME)
+    called = recorded.history.called().keys()
+    if not called or not called <= _LOG_FUNCTIONS | {logs.ASSIGN, logs.SUBSCRIBE}:
+        return False
+    polls = [op for op in samples(recorded.history.operations) if op.call.f in _POLLS]
+    # If no poll returned anything, a queue would be inconclusive too.
+    if called & logs.REQUIRED and all(op.result in (None, ()) for op in polls):
+        return True
+    return any(
+        (op.result or logs.is_offset(op.call.value)) and logs.are_records(op.result) for op in polls
     )
+
+
+def _require_log(history: History) -> None:
+    """Raises UsageError if an operation does not fit a log."""
+    for operation in samples(history.operations):
+        f, index = operation.call.f, operation.index
+        if f not in _LOG_FUNCTIONS:
+            names = ", ".join(sorted(_LOG_FUNCTIONS))
+            raise UsageError(f"event {index} is a {f!r}, but model {logs.LOG} has only: {names}")
+        if f in _POLLS and operation.result is not None and not logs.are_records(operation.result):
+            raise UsageError(
+                f"event {index}: the result of a {f} must be a list like [[offset, value], …]. "
+                "For a queue, name the functions enqueue and dequeue."
+            )
 
 
 def _judge_stream(recorded: Recorded, check: Callable[[Recorded], Judged]) -> Judged:
@@ -203,9 +252,53 @@ def _judge_log(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks a history of logs such as Kafka's."""
     if choices.promise not in (None, LINEARIZABLE):
         raise UsageError(f"{path}: Logs have no consistency levels. Remove --promise.")
+    _require_log(recorded.history)
     register(logs.FUNCTIONS)
     timed = run_timed([LogCheck(knows_faults=False)], Evidence(recorded.history), choices)
     return judged_history(path, recorded, logs.LOG, timed, model_given=False)
+
+
+def _judge_watched(path: Path, recorded: Recorded, choices: Choices) -> Judged:
+    """Checks watches. If there are reads or ``cas`` calls too, the model judges them."""
+    recorded = for_model(recorded, "names", functions=WatchCheck.functions | _READING)
+    history = recorded.history
+    if _READING.isdisjoint(history.called()):
+        return _judge_stream(recorded, partial(_judge_watches, path, choices=choices))
+    changes = replace(history, operations=[*_cas_as_writes(history.operations)])
+    check = partial(_judge_watches, path, choices=replace(choices, promise=None))
+    watches = _judge_stream(replace(recorded, history=changes), check)
+    if watches.outcome is RunOutcome.BROKEN:
+        return watches
+    calls = of_form(history.operations, lambda op: op.call.f not in _WATCHING)
+    given = {type(written(op)) for op in samples(calls)}
+    if {type(op.result) for op in samples(calls) if op.call.f == "read"} & {tuple, Record} - given:
+        words = "reads are not judged, because they return more than a value. Record only the value"
+        return watches.warned(words)
+    plain = replace(recorded, header=Header(), history=replace(history, operations=calls))
+    model = choices.model or recorded.header.model
+    reads = _judge_object(
+        path, plain, replace(choices, model=None if model == WATCH.name else model)
+    )
+    if reads.outcome in (RunOutcome.BROKEN, RunOutcome.UNDECIDED):
+        return reads
+    warnings = (*watches.record.history.warnings, *reads.record.history.warnings)
+    record = replace(
+        watches.record,
+        history=replace(history, warnings=tuple(dict.fromkeys(warnings))),
+        results=watches.record.results + reads.record.results,
+    )
+    return replace(
+        watches, record=record, model=reads.model, check_ms=watches.check_ms + reads.check_ms
+    )
+
+
+def _cas_as_writes(operations: Sequence[Operation]) -> Iterator[Operation]:
+    """For watchers, a ``cas`` is a write, unless it was refused."""
+    for operation in operations:
+        if operation.call.f != "cas":
+            yield operation
+        elif operation.outcome is not Outcome.FAIL:
+            yield replace(operation, call=Call("write", operation.call.key, written(operation)))
 
 
 def _judge_watches(path: Path, recorded: Recorded, choices: Choices) -> Judged:
@@ -213,6 +306,8 @@ def _judge_watches(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     if choices.promise not in (None, LINEARIZABLE):
         raise UsageError(f"{path}: Watches have no consistency levels. Remove --promise.")
     register((WATCH, LISTEN, REQUEST_PROGRESS))
+    operations = of_form(recorded.history.operations, lambda op: op.call.f != "read")
+    recorded = replace(recorded, history=replace(recorded.history, operations=operations))
     return _judge_as(None, path, recorded, choices, WatchCheck(knows_faults=False))
 
 
@@ -228,12 +323,10 @@ def _judge_bank(path: Path, recorded: Recorded, choices: Choices) -> Judged:
 def _judge_object(path: Path, recorded: Recorded, choices: Choices) -> Judged:
     """Checks a history against the model of an object."""
     model = choices.model or recorded.header.model
-    called = recorded.history.called().keys()
-    if model is None and called & {WATCH.name, LISTEN.name}:
-        renamed = for_model(recorded, "names", functions=WatchCheck.functions)
-        if renamed.history.called().keys() <= WatchCheck.functions:
-            return _judge_stream(renamed, partial(_judge_watches, path, choices=choices))
-    functions = None if model is None else parse_model(model).functions
+    functions = None if model in (None, WATCH.name) else parse_model(model or "").functions
+    watching = recorded.history.called().keys() & {WATCH.name, LISTEN.name}
+    if model == WATCH.name or watching.difference(functions or ()):
+        return _judge_watched(path, recorded, choices)
     recorded = for_model(recorded, "names", "values", "numbers", functions=functions)
     if model is not None:
         return _judge_as(model, path, recorded, choices)

@@ -80,6 +80,11 @@ class Judged:
         ending = Ending.of(RunOutcome.UNDECIDED, words)
         return replace(self, record=replace(self.record, ending=ending))
 
+    def warned(self, words: str) -> Judged:
+        """This result with one more warning."""
+        history = replace(self.record.history, warnings=(*self.record.history.warnings, words))
+        return replace(self, record=replace(self.record, history=history))
+
 
 def run_checks(
     checkers: Sequence[Checker],

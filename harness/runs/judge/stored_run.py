@@ -7,13 +7,12 @@ from pathlib import Path
 
 from harness.checker.checks.consistency import LinearizabilityCheck
 from harness.checker.checks.registry import CHECKERS, checks_for_promise
-from harness.checker.models.registry import parse_model
+from harness.checker.models.registry import check_name
 from harness.checker.raft.invariants.checks import unplanned
 from harness.core.application import Application
 from harness.core.errors import UsageError
 from harness.core.outcome import RunOutcome
 from harness.core.run import RunRecord
-from harness.core.transactions import TRANSACTION_MODELS
 from harness.core.verdict import LINEARIZABLE
 from harness.engine.overload import unless_unfinished
 from harness.engine.serves_again import in_hindsight
@@ -39,8 +38,7 @@ def judge_run(path: Path, record: RunRecord, choices: Choices) -> Judged:
         lacking = error
     evidence = load_evidence(path, record)
     if choices.model is not None:
-        if choices.model not in TRANSACTION_MODELS:
-            parse_model(choices.model)
+        check_name(choices.model)
         evidence = replace(evidence, model=choices.model)
         # The live check used another model.
         record = replace(record, noticed=None)
