@@ -47,6 +47,13 @@ def test_the_files_of_a_project(tmp_path, monkeypatch, option, listed, expected)
     assert compose_config.files_of(option) == tuple(expected.split())
 
 
+@pytest.mark.parametrize("listed", ["a.yml:b.yml", "app/a.yml:app/b.yml"])
+def test_listed_files_are_found_from_another_folder(tmp_path, monkeypatch, listed):
+    write(tmp_path / "app/a.yml")
+    monkeypatch.setenv("COMPOSE_FILE", listed)
+    assert compose_config.files_of("app/a.yml") == ("app/a.yml", "app/b.yml")
+
+
 def test_each_named_file_must_exist(tmp_path):
     write(tmp_path / "b.yml")
     with pytest.raises(UsageError, match=r"^a\.yml: no such file"):

@@ -64,20 +64,21 @@ def files_of(option: str) -> tuple[str, ...]:
     if len(paths) > 1:
         return tuple(dict.fromkeys(paths))
     named = Path(paths[0])
-    listed = _listed_files(named.parent)
-    if named.resolve() in {Path(file).resolve() for file in listed}:
-        return listed
-    return paths if listed else with_override(paths[0])
+    names = _listed_files(named.parent)
+    for folder in (named.parent, Path()):  # Compose may be started in either.
+        if named.resolve() in {(folder / name).resolve() for name in names}:
+            return tuple(str(folder / name) for name in names)
+    return paths if names else with_override(paths[0])
 
 
-def _listed_files(folder: Path) -> tuple[str, ...]:
-    """The files in the setting ``COMPOSE_FILE``."""
+def _listed_files(folder: Path) -> list[str]:
+    """The paths in the setting ``COMPOSE_FILE``."""
     dotenv = folder / ".env"
     in_dotenv = dotenv.is_file() and b"COMPOSE_FILE" in dotenv.read_bytes()
     settings = _settings(folder) if in_dotenv or "COMPOSE_ENV_FILES" in os.environ else os.environ
     separator = settings.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
     names = settings.get("COMPOSE_FILE", "").split(separator)
-    return tuple(str(folder / name) for name in names if name)
+    return [name for name in names if name]
 
 
 def _settings(folder: Path) -> dict[str, str]:
