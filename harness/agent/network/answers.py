@@ -1,8 +1,8 @@
 """Delays, loses or resets the answers that a node sends to clients over TCP.
 
-An answer is a segment with data from a port on which the server listens. Handshakes and
-acknowledgements always pass, so requests still arrive. TCP would repair the loss of a single
-segment. So a hit applies to all further data of its connection.
+An answer is a segment with data from a port on which the server listens. Handshakes,
+acknowledgements and HTTP's interim answers pass, so requests still arrive. TCP would repair the
+loss of a single segment. So a hit applies to all further data of its connection.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 
 from harness.agent.helper import Timers
 from harness.agent.machines import Behaviour
+from harness.agent.network.interim import unfinished_http
 from harness.agent.network.nfqueue import Packet, verdict
 from harness.agent.network.packet_corruption import ip_header, ones_complement_sum, with_checksum
 
@@ -61,6 +62,8 @@ class Answers:
         self._send, self._timers, self._uniform = send, timers, uniform
         self._behaviour = Behaviour()
         self._hits: dict[bytes, _Hit] = {}
+        self._interim: dict[bytes, bytes] = {}
+        """The interim answers whose end is in a later segment, by connection."""
 
     def obey(self, behaviour: Behaviour) -> None:
         """Sets the fault. At its end, late answers arrive and lost ones become resets.
@@ -70,6 +73,7 @@ class Answers:
         if behaviour.answers != self._behaviour.answers:
             for connection in tuple(self._hits):
                 self._release(connection)
+            self._interim.clear()
         self._behaviour = behaviour
 
     def handle(self, packet: Packet, now_ns: int, counts: Counter[str]) -> None:
@@ -98,8 +102,15 @@ class Answers:
         connection = addresses + segment[:4]
         if flags & _SYN:  # A new connection has the ports of an earlier one.
             self._release(connection)
-        has_data = len(segment) > 4 * (length >> 4)
-        return connection if has_data and port in self._behaviour.ports else b""
+        data = segment[4 * (length >> 4) :]
+        if not data or port not in self._behaviour.ports:
+            return b""
+        if connection in self._hits:
+            return connection
+        unfinished = unfinished_http(self._interim.pop(connection, b"") + data)
+        if unfinished:
+            self._interim[connection] = unfinished
+        return connection if unfinished is None else b""
 
     def _release(self, connection: bytes) -> None:
         if hit := self._hits.pop(connection, None):

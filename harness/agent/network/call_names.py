@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from hashlib import sha1
 from typing import NamedTuple
 from zlib import crc32
 
+from harness.agent.network import interim, mysql
+
 MOST_PREPARED = 1000
 
-_HTTP = re.compile(
-    r"(GET|HEAD|OPTIONS|POST|PUT|PATCH|DELETE) (?:\w+://[^/ ]*)?(/[^ ?;]*)\S* HTTP/1"
-)
+_UNKNOWN_LENGTH = 1 << 62
+_HTTP = re.compile(r"([A-Z]{3,16}) (?:\w+://[^/ ]*)?(/[^ ?;]*)\S* HTTP/1")
+_HTTP_BODY = re.compile(r"(?i)\n(?:content-length:\s*([0-9]{1,18})|transfer-encoding:)")
 _ARRAY, _BULK = re.compile(r"\*([0-9]{1,9})\r\n"), re.compile(r"\$([0-9]{1,9})\r\n")
 _REDIS_READS = re.compile(
     r"H?M?GET(ALL)?|H?EXISTS|P?TTL|TYPE|.*(LEN|CARD|SCAN|MEMBERS?|SCORE|KEYS)|.(REV)?RANGE.*|WATCH"
@@ -47,47 +50,90 @@ class Reader:
     """Reads the requests of one connection, and remembers its prepared statements."""
 
     def __init__(self) -> None:
-        self._prepared: dict[str, list[Request]] = {}
-        self._preparing: list[Request] | None = None
+        self._prepared: dict[str | bytes, list[Request]] = {}
+        self._protocol = ""
+        self._pipeline = mysql.Pipeline()
+        self._missing = 0
+        """How many bytes of the last request are still to come, unless the server answers first."""
+        self._interim: bytes | None = None
+        """The beginning of an interim answer of HTTP. None after the final answer has begun."""
         self.may_stream = True
         """Whether an answer may never end, and carry the server's own messages."""
 
     def requests(self, data: bytes) -> list[Request] | None:
         """The requests that begin a segment, except set-up. None if its protocol is unknown."""
-        text = data.decode("latin-1")
+        self._interim = self._interim or b""
+        rest = data[self._missing :]
+        self._missing = max(0, self._missing - len(data))
+        if not rest:  # A body may look like anything.
+            return []
+        text = rest.decode("latin-1")
         if http := _HTTP.match(text):
+            self._protocol = "HTTP"
+            self._missing = _missing_http(text)
             return [Request(http[1], _pattern(http[2], 4), http[1] in ("GET", "HEAD", "OPTIONS"))]
+        commands, missing = mysql.split(rest)
+        is_postgresql = bool(re.match("[QPBC]\0", text)) and (
+            int.from_bytes(rest[1:5], "big") < len(rest)
+        )
+        # A message type of PostgreSQL can look like a length, but is followed by Sync or Flush.
+        is_doubtful = is_postgresql and (
+            missing or rest.endswith(b"\0\0\0\4") or self._protocol == "PostgreSQL"
+        )
+        is_mysql = self._protocol == "MySQL" or (
+            not is_doubtful and mysql.are_typical(commands, missing)
+        )
         if _ARRAY.match(text):
+            self._protocol = "Redis"
             requests = [request for words in _commands(text) for request in _redis(*words)]
-        elif _is_mysql(data):
-            requests = self._mysql(data[4], text[5:])
-        elif re.match("[QPBC]\0", text) and int.from_bytes(data[1:5], "big") < len(data):
-            requests = [*self._postgresql(data, text)]
+        elif commands and is_mysql:
+            self._protocol = "MySQL"
+            self._missing = max(0, missing)
+            requests = [request for command in commands for request in self._mysql(command)]
+        elif is_postgresql:
+            self._protocol = "PostgreSQL"
+            requests = [*self._postgresql(rest, text)]
         else:
             return None
         self.may_stream = False
         return requests
 
-    def answered(self, data: bytes) -> None:
-        """MySQL's server gives a prepared statement its number."""
-        if self._preparing is not None:
-            self._prepare(data[5:9].decode("latin-1"), self._preparing)
-            self._preparing = None
+    def answered(self, data: bytes) -> bool:
+        """Reads a segment of the server. Returns False if it only precedes the awaited answer."""
+        if self._protocol == "MySQL":
+            is_final = self._pipeline.answered(data)
+        elif self._protocol == "PostgreSQL":
+            is_final = not interim.is_interim_postgresql(data)
+        else:
+            if self._interim is not None:
+                self._interim = interim.unfinished_http(self._interim + data)
+            is_final = self._interim is None
+        if is_final:
+            self._missing = 0
+        return is_final
 
-    def _prepare(self, name: str, requests: list[Request]) -> None:
+    def _prepare(self, name: str | bytes, requests: list[Request]) -> None:
+        self._prepared.pop(name, None)  # A name that is used again is the newest.
         self._prepared[name] = requests
         if len(self._prepared) > MOST_PREPARED:
             del self._prepared[next(iter(self._prepared))]
 
-    def _execute(self, name: str) -> list[Request]:
+    def _execute(self, name: str | bytes) -> list[Request]:
         return self._prepared.get(name, [Request("EXECUTE")])
 
-    def _mysql(self, command: int, body: str) -> list[Request]:
-        if command == 22:  # COM_STMT_PREPARE
-            self._preparing = [*_sql(body)]
-        if command == 23:  # COM_STMT_EXECUTE
-            return self._execute(body[:4])
-        return [*_sql(body.lstrip("\0\1"))] if command == 3 else []  # COM_QUERY
+    def _mysql(self, command: mysql.Command) -> list[Request]:
+        text = command.body.decode("latin-1")
+        requests: list[Request] = []
+        on_prepared = None
+        if command.kind == mysql.QUERY:
+            requests = [*_sql(text)]
+        elif command.kind in (mysql.EXECUTE, mysql.BULK_EXECUTE):
+            requests = self._execute(command.body[:4])
+        elif command.kind == mysql.PREPARE:
+            on_prepared = partial(self._prepare, requests=[*_sql(text)])
+            on_prepared(mysql.LAST_PREPARED)
+        self._pipeline.expect(command, on_prepared, is_call=bool(requests))
+        return requests
 
     def _postgresql(self, data: bytes, text: str) -> Iterator[Request]:
         at = 0
@@ -103,10 +149,14 @@ class Reader:
             at = end
 
 
-def _is_mysql(data: bytes) -> bool:
-    """A message type of PostgreSQL can look like the length, but is followed by Sync or Flush."""
-    is_whole = 0 < len(data) - 4 == int.from_bytes(data[:4], "little")
-    return is_whole and data[4] in (1, 3, 14, 22, 23, 25) and not data.endswith(b"\0\0\0\4")
+def _missing_http(text: str) -> int:
+    """How many bytes of a request follow its first segment."""
+    head, end, body = text.partition("\r\n\r\n")
+    if not end:
+        return _UNKNOWN_LENGTH
+    if not (header := _HTTP_BODY.search(head)):
+        return 0
+    return max(0, int(header[1]) - len(body)) if header[1] else _UNKNOWN_LENGTH
 
 
 def _sql(text: str) -> Iterator[Request]:

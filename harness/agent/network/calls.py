@@ -124,6 +124,8 @@ class Calls:
         if data and is_new:
             connection.numbers[sender] = number
             if sender not in connection.held:
+                if sender == connection.server and not connection.reader.answered(data):
+                    return False
                 self._read(connection, sender, receiver, data, now_ns)
             connection.recent.appendleft(data[:KEPT_BYTES])
         if sender in connection.held:
@@ -150,7 +152,6 @@ class Calls:
         node, callee = (receiver[0], sender[0]) if is_answer else (sender[0], receiver[0])
         caller = self._callers[node]
         if is_answer:
-            connection.reader.answered(data)
             call, connection.call = connection.call, ""
             if call:
                 caller.answered_ns = now_ns if call == caller.call else 0

@@ -65,3 +65,14 @@ def test_a_new_connection_with_the_same_ports_is_not_hit() -> None:
     for packet in (answer, answer, segment(b"", flags=SYN_ACK), answer):
         answers.handle(packet, 0, Counter())
     assert sent == [verdict(answer, True, as_reset(answer))] * 2 + [verdict(answer, True)] * 2
+
+
+def test_the_final_answer_is_lost_and_not_an_interim_one() -> None:
+    sent, counts = list[bytes](), Counter[str]()
+    answers = Answers(sent.append, Timers(), float)
+    answers.obey(Behaviour(answers="lost", answer_share=1, ports=[PORT]))
+    for data in (b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 103 Hints\r\n", b"Link: x\r\n\r\n"):
+        answers.handle(segment(data), 0, counts)
+    assert (len(sent), counts) == (3, {})
+    answers.handle(segment(b"HTTP/1.1 200 OK\r\n\r\n"), 0, counts)
+    assert (len(sent), counts) == (3, {"lost": 1})

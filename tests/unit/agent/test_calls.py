@@ -15,6 +15,13 @@ from harness.agent.network.calls import IDLE_NS, MOST_NAMES, POSITIONS, Calls
 from harness.agent.network.nfqueue import Packet, verdict
 
 SERVICES = {"api1": "api", "db": "db"}
+EXPECTING = b"PUT /a HTTP/1.1\r\nExpect: 100-continue\r\n"
+CONTINUE, OK = b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 200 OK\r\n\r\n"
+QUERY, PREPARE, EXECUTE, LONG_DATA, CLOSE, RESET, BULK = 3, 22, 23, 24, 25, 26, 250
+LAST = b"\xff" * 4
+TRACE = b"\1\1\0\1\xfe\0\x0btraceparent\x0900-ab-c-1"
+ATTRIBUTES = b"\3\1\2\1\x08\0\1n\xfe\0\1x\xfe\0\1s12345678\xfc\x2c\1" + b"DELETE b;;" * 30
+"""A number, NULL and a long text."""
 
 
 def postgresql(kind, *texts):
@@ -24,6 +31,14 @@ def postgresql(kind, *texts):
 
 def mysql(command, body):
     return struct.pack("<IB", len(body) + 1, command) + body
+
+
+def mysql_answer(body=bytes(7), sequence=1):
+    return len(body).to_bytes(3, "little") + bytes([sequence]) + body
+
+
+def prepared(number):
+    return mysql_answer(struct.pack("<xI7x", number)) + mysql_answer(b"\3def", 2)
 
 
 def redis(command):
@@ -77,6 +92,17 @@ class Wire:
         ([postgresql("P", "s", "DELETE FROM jobs"), postgresql("B", "", "s")], ["DELETE jobs"]),
         ([mysql(3, b"\0\1UPDATE `orders` SET a = 1")], ["UPDATE orders"]),
         ([mysql(22, b"SELECT a FROM b"), mysql(23, b"\7\0\0\0\0")], ["SELECT b"]),
+        ([mysql(PREPARE, b"INSERT INTO a"), mysql(BULK, b"\7\0\0\0\x80\0")], ["INSERT a"]),
+        ([mysql(PREPARE, b"INSERT INTO a") + mysql(EXECUTE, LAST + b"\0")], ["INSERT a"]),
+        ([mysql(PREPARE, b"INSERT INTO a") + mysql(BULK, LAST + b"\0")], ["INSERT a"]),
+        ([mysql(CLOSE, bytes(4)) + mysql(QUERY, b"UPDATE a")], ["UPDATE a"]),
+        ([mysql(RESET, bytes(4)) + mysql(EXECUTE, bytes(9))], ["EXECUTE"]),
+        ([mysql(QUERY, b"UPDATE a") + mysql(QUERY, b"COMMIT")], ["UPDATE a + COMMIT"]),
+        ([mysql(QUERY, TRACE + b"UPDATE a")], ["UPDATE a"]),
+        ([mysql(QUERY, ATTRIBUTES + b"UPDATE a")], ["UPDATE a"]),
+        ([mysql(QUERY, b"INSERT INTO a VALUES " + b"(1)," * 9000)[:1400]], ["INSERT a"]),
+        ([struct.pack("<IIII", 16, QUERY, 0, 2013)], ["message 1 on port 5432"]),
+        ([b"MKCOL /a HTTP/1.1\r\n\r\n"], ["MKCOL /a"]),
         ([b"\x17\3\3secret"] * 2, ["message 1 on port 5432", "message 2 on port 5432"]),
     ],
 )
@@ -141,6 +167,110 @@ def test_an_answer_becomes_a_reset():
     wire.obey(calls, resets=True)
     wire.obey()
     assert wire.verdicts == [verdict(wire.packet, True, as_reset(wire.packet))]
+
+
+def aimed_at_the_answer(*requests):
+    """A wire whose trap waits for the answer to the last call of these segments."""
+    wire = Wire()
+    for request in requests:
+        assert not wire.send(request)
+    wire.obey({wire.obey()["seen"][-1][2]: True})
+    return wire
+
+
+@pytest.mark.parametrize(
+    "segments",
+    [
+        [CONTINUE, OK],
+        [b"HTTP/1.0 100\n\n", OK],
+        [CONTINUE + OK],
+        [CONTINUE + b"HTTP/1.1 ", b"200 OK\r\n\r\n"],
+        [b"HTTP/1.1 102 Processing\r\n\r\n"] * 2 * POSITIONS + [OK],
+        [b"HTTP/1.1 103 Early Hints\r\n", b"Link: </a>\r\n", b"\r\n" + CONTINUE, OK],
+        [*(bytes([byte]) for byte in CONTINUE), OK],
+        [b"HTTP/1.1 101 Switching Protocols\r\n\r\n"],
+        [b"HTTP/1.1 417 Expectation Failed\r\n\r\n"],
+        [OK + CONTINUE],
+    ],
+)
+def test_only_the_final_answer_of_http_is_caught(segments):
+    wire = aimed_at_the_answer(EXPECTING + b"\r\n")
+    caught = [wire.send(segment, back=True) for segment in segments]
+    assert caught == [False] * (len(segments) - 1) + [True]
+
+
+@pytest.mark.parametrize("body", [b"GET /b HTTP/1.1\r\n\r\n", redis("DEL b"), b"\x17\3\3", b"7"])
+@pytest.mark.parametrize("header", ["Content-Length: {}", "Transfer-Encoding: chunked"])
+@pytest.mark.parametrize("is_split", [False, True])
+def test_the_body_after_an_interim_answer_is_no_call(body, header, is_split):
+    end = header.format(2 * len(body)).encode() + b"\r\n\r\n"
+    wire = aimed_at_the_answer(*([EXPECTING, end] if is_split else [EXPECTING + end]))
+    assert not (wire.send(CONTINUE, back=True) or wire.send(body) or wire.send(body))
+    assert wire.send(OK, back=True)
+    assert wire.names() == []
+    assert wire.names(b"GET /c HTTP/1.1\r\n\r\n") == ["GET /c"]
+
+
+def test_a_request_may_follow_a_complete_body_before_the_answer():
+    wire = Wire()
+    wire.send(b"PUT /a HTTP/1.1\r\ncontent-length: 3\r\n\r\n1")
+    assert wire.names(b"23GET /b HTTP/1.1\r\n\r\n") == ["PUT /a", "GET /b"]
+
+
+LONG_RESULT = b"".join(mysql_answer(b"\1x", row % 256) for row in range(1, 300))
+
+
+@pytest.mark.parametrize(
+    ("requests", "earlier", "answer"),
+    [
+        (
+            [mysql(PREPARE, b"UPDATE a") + mysql(EXECUTE, LAST)],
+            [prepared(7)[:-6], prepared(7)[-6:]],
+            mysql_answer(),
+        ),
+        ([mysql(PREPARE, b"UPDATE a"), mysql(BULK, LAST)], [], prepared(7) + mysql_answer()),
+        ([mysql(QUERY, b"BEGIN"), mysql(QUERY, b"UPDATE a")], [mysql_answer()], mysql_answer()),
+        (
+            [mysql(QUERY, b"SELECT a") + mysql(QUERY, b"UPDATE a")],
+            [LONG_RESULT[:1001], LONG_RESULT[1001:]],
+            mysql_answer(),
+        ),
+        (
+            [mysql(CLOSE, bytes(4)) + mysql(LONG_DATA, bytes(9)) + mysql(EXECUTE, bytes(9))],
+            [],
+            mysql_answer(),
+        ),
+        (
+            [mysql(QUERY, b"LOAD DATA LOCAL INFILE 'a'")],
+            [mysql_answer(b"\xfba"), mysql_answer(b"\xff\xff\xff\1", 4)],
+            mysql_answer(sequence=5),
+        ),
+        (
+            [postgresql("Q", "COPY a FROM STDIN")],
+            [postgresql("G", ""), postgresql("N", "a notice") + postgresql("A", "news")],
+            postgresql("N", "a notice") + postgresql("C", "COPY 1"),
+        ),
+    ],
+)
+def test_what_a_database_sends_before_the_answer_passes(requests, earlier, answer):
+    wire = aimed_at_the_answer(*requests)
+    assert not any(wire.send(segment, back=True) for segment in earlier)
+    assert wire.send(answer, back=True)
+
+
+def test_pipelined_statements_get_their_own_numbers():
+    wire = Wire()
+    wire.send(b"".join(mysql(PREPARE, b"UPDATE " + table) for table in (b"a", b"wrong", b"b")))
+    wire.send(prepared(1) + mysql_answer(b"\xff\2\0\0\0") + prepared(2), back=True)
+    executions = [mysql(EXECUTE, struct.pack("<I5x", number)) for number in (2, 1)]
+    assert wire.names(*executions) == ["UPDATE b", "UPDATE a"]
+
+
+def test_the_rest_of_a_long_packet_is_no_call():
+    wire = Wire()
+    inner = mysql(QUERY, b"DELETE FROM b")
+    wire.send(mysql(QUERY, b"INSERT INTO a VALUES " + inner).removesuffix(inner))
+    assert wire.names(inner + mysql(QUERY, b"UPDATE c")) == ["INSERT a", "UPDATE c"]
 
 
 def test_a_catch_has_its_own_body_and_not_that_of_the_last_call():
