@@ -11,6 +11,8 @@ from typing import NamedTuple
 _GO_1_2, _GO_1_16, _GO_1_18, _GO_1_20 = (
     bytes([version, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8]) for version in (0xFB, 0xFA, 0xF0, 0xF1)
 )
+GO_SECTIONS = {".go.buildinfo", ".gopclntab"}
+"""Each Go program has one of these."""
 _SECTIONS = (".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro")
 _TEXT_IN_MODULE = 22 * 8
 """Where ``runtime.moduledata`` has the address of the first function."""
@@ -65,8 +67,6 @@ def go_functions(
     data: mmap, sections: Mapping[str, range], address_of: Callable[[int], int]
 ) -> dict[int, GoFunction]:
     """The functions by their addresses. ``address_of`` converts an offset in the file."""
-    if not {".go.buildinfo", ".gopclntab"} & sections.keys():
-        return {}
     places = (sections[name] for name in _SECTIONS if name in sections)
     versions = _GO_1_20, _GO_1_18, _GO_1_16, _GO_1_2
     found = (data.find(magic, place.start, place.stop) for place in places for magic in versions)

@@ -13,13 +13,18 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.agent.threads.go_table import go_functions
+from harness.agent.threads.frames import frame_starts
+from harness.agent.threads.go_table import GO_SECTIONS, GoFunction, go_functions
 
 _X86_64 = b"\x7fELF\x02\x01", b"\x3e\0"
 _LOAD, _UNWIND, _EXECUTABLE = 1, 0x6474E550, 1
+_WRITABLE = 2
 _SORTED_TABLE = b"\x01\x1b\x03\x3b"
 """The version and the encodings of ``.eh_frame_hdr`` that all linkers write."""
 _FUNCTION = 2
+_RELOCATION = struct.Struct("<QIIq")
+"""An address, the kind of relocation, the number of a symbol, and what is added to that."""
+_ABSOLUTE, _RELATIVE = 1, 8
 _RUNTIMES = {"JNI_CreateJavaVM": "Java", "Py_Initialize": "Python"}
 """The entry points that these languages specify for their runtimes."""
 
@@ -48,7 +53,7 @@ class Program:
 
     def __init__(self, file: Path) -> None:
         with file.open("rb") as opened:
-            self.data = data = mmap.mmap(opened.fileno(), 0, prot=mmap.PROT_READ)
+            self.data = data = mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_COPY)
         if (data[:6], data[18:20]) != _X86_64:
             raise ValueError("not a program for x86-64")
         self.name = file.name
@@ -58,7 +63,10 @@ class Program:
         self._sections = dict(self._read_sections())
         exported = set(self._symbols(".dynsym", ".dynstr").values())
         self.language = next((_RUNTIMES[name] for name in _RUNTIMES if name in exported), "")
-        self._go = go_functions(data, self._sections, self._address_of)
+        self._go: dict[int, GoFunction] = {}
+        if self._sections.keys() & GO_SECTIONS:
+            self._relocate()
+            self._go = go_functions(data, self._sections, self._address_of)
         self.starts = frozenset(() if self.language else (*self._unwound(), *self._go))
 
     def code_at(self, offset: int) -> Segment | None:
@@ -111,6 +119,24 @@ class Program:
                 (count,) = struct.unpack_from("<I", self.data, offset + 8)
                 rows = struct.iter_unpack("<i4x", self.data[offset + 12 : offset + 12 + 8 * count])
                 yield from (address + start for (start,) in rows)
+                return
+        if frames := self._sections.get(".eh_frame"):  # Static programs often have no index.
+            table = self.data[frames.start : frames.stop]
+            yield from frame_starts(table, self._address_of(frames.start))
+
+    def _relocate(self) -> None:
+        """Fills in the pointers of our private copy, because lld leaves them zero in the file."""
+        place = self._sections.get(".rela.dyn", range(0))
+        symbols = self._sections.get(".dynsym", range(0)).start
+        relocations = _RELOCATION.iter_unpack(self.data[place.start : place.stop])
+        parts = [part for part in self._segments if part.kind == _LOAD and part.flags & _WRITABLE]
+        for address, kind, symbol, added in relocations:
+            if kind not in (_ABSOLUTE, _RELATIVE):
+                continue
+            (target,) = struct.unpack_from("<8xq", self.data, symbols + 24 * symbol)
+            for part in parts:
+                if 0 <= (at := address - part.address) < part.size:
+                    struct.pack_into("<q", self.data, part.offset + at, target + added)
 
     def _address_of(self, offset: int) -> int:
         loaded = (segment for segment in self._segments if segment.kind == _LOAD)
