@@ -230,6 +230,8 @@ class TroubleFault(ShortageFault):
     async def begin(self, context: FaultContext) -> Resolved:
         if self.how not in ONLY_SLOWER and context.seen.sets_pace:
             self.unaffected = "no write or sync had to be refused at"
+            if self.trouble.full:
+                self.counted = "refused writes and reports of no free space"
         return await super().begin(context)
 
     async def limit(self, context: FaultContext, node: str, *, on: bool) -> None:

@@ -2,7 +2,8 @@
 
 The process speaks the kernel's FUSE protocol (fuse(4)), and decides when a request gets its reply.
 The kernel passes on each write at once, and turns O_SYNC, O_DSYNC and msync(2) into requests to
-sync. So the harness knows exactly which bytes are synced.
+sync. :mod:`harness.agent.disk.sync_ranges` adds their ranges. So the harness knows which bytes are
+synced.
 """
 
 from __future__ import annotations
@@ -21,10 +22,12 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from harness.agent import linux
+from harness.agent.disk.content import pages_of
 from harness.agent.disk.inode import Inode
 from harness.agent.disk.node_disk import NodeDisk
 from harness.agent.disk.operations import MAX_WRITE, Op, Operations, Request
 from harness.agent.disk.set_up import status_of
+from harness.agent.disk.sync_ranges import MsyncLook, SyncRanges
 from harness.agent.helper import Timers, serve
 from harness.agent.tools import Refused
 
@@ -54,6 +57,8 @@ class Sync(NamedTuple):
     began: int
     thread: int
     is_data_only: bool
+    only: range | None
+    look: MsyncLook | None
 
 
 class Mount:
@@ -62,6 +67,7 @@ class Mount:
     def __init__(self, connection: int, timers: Timers) -> None:
         self._disk = NodeDisk(random.SystemRandom())
         self._operations = Operations(self._disk)
+        self._ranges = SyncRanges()
         self._connection = connection
         self._timers = timers
         self._syncs: dict[int, Sync] = {}
@@ -89,7 +95,8 @@ class Mount:
             for _ in range(limit):
                 size = os.readv(self._connection, [_BUFFER])
                 body = bytes(_BUFFER[_REQUEST_HEADER.size : size])
-                self._handle(Request._make((*_REQUEST_HEADER.unpack_from(_BUFFER), body)))
+                request = Request._make((*_REQUEST_HEADER.unpack_from(_BUFFER), body, None))
+                self._handle(self._ranges.arrived(request))
 
     def _handle(self, request: Request) -> None:
         opcode, operations = request.opcode, self._operations
@@ -103,6 +110,10 @@ class Mount:
             operations.forget(request)
         elif request.number == operations.hidden.number and opcode in (Op.WRITE, Op.IOCTL):
             self._write_back(request)
+        elif opcode == Op.LSEEK:
+            # Pages that a process has changed through a mapping are no holes. This fetches them.
+            self._notify([(struct.pack("=Q16x", request.number), _INVALID_INODE)])
+            self._execute(request)
         elif self._disk.stalls.chance and operations.stalls_at(request):
             self._stalled[request.unique] = request
             self._distrust_cache(request)
@@ -117,6 +128,8 @@ class Mount:
             self._distrust_cache(request)
             self._reply(request.unique, error=getattr(error, "errno", None) or errno.ENOENT)
             return
+        if request.opcode == Op.WRITE:
+            self._ranges.wrote(request, struct.unpack_from("=I", answer)[0])
         if disk.tree.moment != moment:
             if request.opcode == Op.WRITE and answer[:4] != request.body[16:20]:  # It was short.
                 self._distrust_cache(request)
@@ -175,9 +188,17 @@ class Mount:
     def _begin_sync(self, request: Request) -> None:
         inode = self._operations.inodes[request.number]
         data_only = bool(request.fields("8xI")[0] & 1)
-        self._syncs[request.unique] = Sync(inode, self._disk.tree.moment, request.thread, data_only)
+        self._syncs[request.unique] = Sync(
+            inode,
+            self._disk.tree.moment,
+            request.thread,
+            data_only,
+            request.only,
+            self._ranges.look(request),
+        )
         self._held += self._holds
-        unsynced = sum(step.size for step in inode.unsynced)
+        pages = pages_of(request.only or range(inode.content.size))
+        unsynced = sum(step.size for step in inode.unsynced if step.page in pages)
         if delay_ns := self._disk.delay_ns(unsynced) + self._disk.stalls.sync_delay_ns():
             self._timers.add(time.monotonic_ns() + delay_ns, partial(self._finish, request.unique))
         else:
@@ -186,10 +207,16 @@ class Mount:
     def _finish(self, *requests: int) -> None:
         """Completes syncs, unless they are held or have ended."""
         for unique in () if self._holds or self._loses_power else requests:
-            if sync := self._syncs.pop(unique, None):
-                self._disk.tree.sync(sync.inode, sync.began, data_only=sync.is_data_only)
-                self._finished += 1
-                self._reply(unique)
+            if (sync := self._syncs.get(unique)) is None:
+                continue
+            if sync.look and sync.look.is_alive():
+                self._timers.add(time.monotonic_ns() + _POLL_NS, partial(self._finish, unique))
+                continue
+            del self._syncs[unique]
+            only = sync.look.only if sync.look else sync.only
+            self._disk.tree.sync(sync.inode, sync.began, data_only=sync.is_data_only, only=only)
+            self._finished += 1
+            self._reply(unique)
 
     def _reply(self, unique: int, body: bytes = b"", error: int = 0) -> None:
         with suppress(OSError):

@@ -180,7 +180,8 @@ class Device:
     """The current faults of a disk, and how often they took effect.
 
     Attributes:
-        refused: the number of writes, syncs and removals that failed.
+        refused: the number of writes, syncs and removals that failed, and of reports that no space
+            is free.
         slowed: the number of syncs that took longer because the disk is slow.
         limited: the number of syncs that took longer because the disk has a rate limit.
         stalls: chooses where the server stalls before a crash.

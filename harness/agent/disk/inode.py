@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from harness.agent.disk.content import Content
+from harness.agent.disk.content import Content, pages_of
+from harness.agent.disk.in_memory import BLOCK
 
 RESIZE = -1
 """In place of a page: the step has set the size of the file."""
@@ -39,9 +40,10 @@ class Inode:
     Attributes:
         names: the folder and the name of each link to it.
         last_path: the path of the link that was removed last.
+        changed_ns, touched_ns, accessed_ns: mtime, ctime and atime. Reads do not change atime.
         unsynced: the steps that a power loss can undo, the oldest first.
+        synchronous: the last moment and the pages of each unsynced write with O_SYNC or O_DSYNC.
         is_original: whether it was on the disk before the server started, and is unchanged.
-        reserved: the end of the space that fallocate(2) has reserved. It may exceed the size.
         copy: the result of :meth:`frozen`. Each change must reset it.
     """
 
@@ -55,9 +57,11 @@ class Inode:
     entries: dict[str, Inode] = field(default_factory=dict)
     xattrs: Mapping[str, bytes] = field(default_factory=dict)
     changed_ns: int = field(default_factory=time.time_ns)
+    touched_ns: int = field(default_factory=time.time_ns)
+    accessed_ns: int = field(default_factory=time.time_ns)
     unsynced: list[Step] = field(default_factory=list)
+    synchronous: tuple[tuple[int, range], ...] = ()
     is_original: bool = False
-    reserved: int = 0
     copy: Inode | None = None
 
     @property
@@ -67,12 +71,40 @@ class Inode:
 
     def has_space(self, end: int) -> bool:
         """Whether the file has its blocks up to a position. Holes count as allocated."""
-        return end <= max(self.content.size, self.reserved)
+        reserved = self.content.reserved
+        return end <= max(self.content.size, reserved[-1].stop * BLOCK if reserved else 0)
 
     def last_allocation(self) -> int:
         """The moment of the last unsynced change of the size or of the set of blocks, or 0."""
         steps = reversed(self.unsynced)
         return next((step.moment for step in steps if step.moves or step.end > step.old_size), 0)
+
+    def left_unsynced(self, until: int, positions: range) -> list[Step]:
+        """The steps that remain after a sync of these bytes, which began at a moment.
+
+        Such a sync also saves earlier truncations and holes, because they are in the journal, and
+        the size that is needed to read its pages. It completes synchronous writes, too.
+        """
+        earlier = [step for step in self.unsynced if step.moment <= until]
+        later = self.unsynced[len(earlier) :]
+        pages = {
+            page for moment, written in self.synchronous if moment <= until for page in written
+        }
+        pages.update(filter(pages_of(positions).__contains__, (step.page for step in earlier)))
+        cleared = {step.page: step.moment for step in earlier if not step.size}
+        resized = cleared.get(RESIZE, 0)
+        needed = (max([-1, *pages, *pages_of(positions)[-1:]]) + 1) * BLOCK
+        size = max(self.size_after(resized), min(needed, self.size_after(until)))
+        return [
+            step._replace(old_size=size) if step.moment <= resized or step.old_size < size else step
+            for step in earlier
+            if step.page not in pages and step.moment > cleared.get(step.page, 0)
+        ] + later
+
+    def size_after(self, moment: int) -> int:
+        """The size after a moment, or the durable size if the moment is older than that."""
+        sizes = (step.old_size for step in self.unsynced if step.moment > moment)
+        return next(sizes, self.content.size)
 
     def below(self, name: str) -> str:
         """The path of an entry of this folder."""
@@ -105,5 +137,5 @@ class Inode:
     def become(self, copy: Inode) -> None:
         """Returns to a frozen copy. The inode keeps its identity, which mounts rely on."""
         vars(self).update(vars(copy), entries={**copy.entries}, unsynced=[*copy.unsynced])
-        self.content = Content(copy.content.size, copy.content.blocks.copy(), copy.content.digest)
+        self.content = replace(copy.content, blocks=copy.content.blocks.copy())
         self.copy = copy

@@ -72,10 +72,8 @@ class Loss(NamedTuple):
             if not step.size and step.moves and step.moment <= journal
         }
         resized = cleared.get(RESIZE, 0)
-        least, grown = (
-            next((step.old_size for step in steps if step.moment > moment), file.content.size)
-            for moment in (resized, max(resized, min(own.growth, journal)))
-        )
+        least = file.size_after(resized)
+        grown = file.size_after(max(resized, min(own.growth, journal)))
         size = max(least, min(grown, own.end))
         _, blocks, lost = remains = Remains(size, {}, [])
         for step in steps:

@@ -26,6 +26,8 @@ _NAMED = 8
 _NEWEST = 3
 _NOUNS = {"create": "creation", "link": "creation", "remove": "removal", "rename": "rename"}
 _DRAWS = 1000
+PAGES = 1 << 28
+"""The size that the disk reports, 1 TiB."""
 FILLING_S = 2.0
 """For at most this long, a full disk accepts appends that need no new block."""
 
@@ -78,6 +80,13 @@ class NodeDisk(Device):
         """(path, size) of each file."""
         return [(path, it.content.size) for path, it in self.tree.files().items()]
 
+    def free_pages(self, used: int) -> int:
+        """What statfs(2) reports. A full disk counts it, as the server may then stop writing."""
+        if self._error == errno.ENOSPC:
+            self.refused += 1
+            return 0
+        return max(0, PAGES - used)
+
     def settle_all(self) -> None:
         """Declares the files to be initial content, which is durable and gets no damage."""
         self.tree.sync_all()
@@ -124,7 +133,9 @@ class NodeDisk(Device):
         super().obey(*args, **faults)
         self._fills_until = time.monotonic() + FILLING_S if faults.get("full") else 0
 
-    def write(self, file: Inode, at: int, data: bytes, *, mapped: bool = False) -> int:
+    def write(
+        self, file: Inode, at: int, data: bytes, *, mapped: bool = False, synchronous: bool = False
+    ) -> int:
         """Returns the number of written bytes. A full disk cuts an append at the end of a block.
 
         ``mapped`` pages are never refused, because only a later sync could report the error.
@@ -142,9 +153,9 @@ class NodeDisk(Device):
                 self.change(frees=has_space)
         # Even if the server writes the same bytes, they may be its own data now.
         self._damaged = [old for old in self._damaged if not old.overlaps(file, at, len(data))]
-        return self.tree.write(file, at, data, mapped=mapped)
+        return self.tree.write(file, at, data, mapped=mapped, synchronous=synchronous)
 
-    def write_part(self, file: Inode, at: int, data: bytes) -> bool:
+    def write_part(self, file: Inode, at: int, data: bytes, *, synchronous: bool = False) -> bool:
         """May stall the server between two blocks of a write. Returns whether it did.
 
         Linux copies a write page by page, and stops if the process is killed.
@@ -152,7 +163,7 @@ class NodeDisk(Device):
         sizes = range(BLOCK - at % BLOCK, len(data), BLOCK)
         if not (sizes and self.stalls.within()):
             return False
-        self.tree.write(file, at, data[: self._rng.choice(sizes)])
+        self.tree.write(file, at, data[: self._rng.choice(sizes)], synchronous=synchronous)
         return True
 
     def begin_sync(self, inode: Inode) -> int:
@@ -282,7 +293,7 @@ class NodeDisk(Device):
             self.repair()
 
     def _overwrite(self, file: Inode, damage: Damage, size: int) -> None:
-        changed = {"changed_ns": file.changed_ns}
+        changed = {"changed_ns": file.changed_ns, "touched_ns": file.touched_ns}
         self.tree.do(
             Change("write", file, at=damage.at, data=damage.wrong, size=size, attributes=changed)
         )

@@ -11,6 +11,7 @@ import itertools
 import os
 import stat
 import struct
+import time
 from collections import Counter
 from enum import IntEnum
 from typing import NamedTuple
@@ -18,7 +19,7 @@ from typing import NamedTuple
 from harness.agent.disk import writeback
 from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.inode import Inode
-from harness.agent.disk.node_disk import NodeDisk
+from harness.agent.disk.node_disk import PAGES, NodeDisk
 from harness.agent.disk.tree import ROOT, Change
 
 
@@ -31,6 +32,7 @@ class Op(IntEnum):
     OPENDIR, READDIR, RELEASEDIR, FSYNCDIR = 27, 28, 29, 30
     CREATE, INTERRUPT, IOCTL, BATCH_FORGET, FALLOCATE, RENAME2 = 35, 36, 39, 42, 43, 45
     SETXATTR, GETXATTR, LISTXATTR, REMOVEXATTR, TMPFILE = 21, 22, 23, 24, 51
+    LSEEK = 46
 
 
 class Request(NamedTuple):
@@ -43,6 +45,8 @@ class Request(NamedTuple):
     gid: int
     thread: int
     body: bytes
+    only: range | None = None
+    """The bytes that a sync is limited to (:mod:`harness.agent.disk.sync_ranges`)."""
 
     def fields(self, layout: str) -> tuple[int, ...]:
         """The numbers at the beginning of the body. ``layout`` is a format of :mod:`struct`."""
@@ -52,6 +56,12 @@ class Request(NamedTuple):
     def is_mapped_write(self) -> bool:
         """Whether the kernel writes pages that a process has changed through a mapping."""
         return self.opcode == Op.WRITE and bool(self.fields("20xI")[0] & _WRITE_CACHE)
+
+    @property
+    def is_synchronous_write(self) -> bool:
+        """Whether a sync of the written bytes follows. O_SYNC includes the bit of O_DSYNC."""
+        is_write = self.opcode == Op.WRITE and not self.is_mapped_write
+        return is_write and bool(self.fields("32xI")[0] & os.O_DSYNC)
 
     def names(self, at: int = 0) -> list[str]:
         """The names from a position of the body on. Each ends with a zero byte."""
@@ -76,7 +86,7 @@ _CHANGES: dict[int, tuple[str, int | None]] = {
     Op.RMDIR: ("remove", 0),
 }
 """The operations that change files: a verb, and the position of the file's name in the request."""
-_MODE, _UID, _GID, _SIZE, _MTIME = 1, 2, 4, 8, 32
+_MODE, _UID, _GID, _SIZE, _ATIME, _MTIME = 1, 2, 4, 8, 16, 32
 _WRITE_CACHE, _KEEP_CACHE, _NOREPLACE, _EXCHANGE = 1, 2, 1, 2
 _KEEP_SIZE, _PUNCH_HOLE, _ZERO_RANGE = 1, 2, 16
 _FEATURES = 1 << 5 | 1 << 22 | 1 << 28
@@ -141,7 +151,9 @@ class Operations:
             return False
         at, size, flags = request.fields("8xQI12xI")
         data = request.body[40 : 40 + size]
-        return not flags & os.O_DIRECT and self._disk.write_part(inode, at, data)
+        return not flags & os.O_DIRECT and self._disk.write_part(
+            inode, at, data, synchronous=request.is_synchronous_write
+        )
 
     def forget(self, request: Request) -> None:
         """Handles FORGET and BATCH_FORGET, which name inodes that the kernel no longer uses."""
@@ -163,7 +175,17 @@ class Operations:
         return struct.pack("=IIIIHHIIH34x", 7, 33, MAX_WRITE, _FEATURES, *limits)
 
     def _do_statfs(self, *_: object) -> bytes:
-        return struct.pack("=QQQQQIII28x", *[1 << 28] * 5, BLOCK, 255, BLOCK)
+        # A removed file keeps its space while it is open.
+        inodes = {*(inode for _, inode in self._tree.root.walk()), *self._open.values()}
+        free = self._disk.free_pages(sum(inode.content.space() for inode in inodes))
+        counts = PAGES, free, free, PAGES, PAGES - len(inodes)
+        return struct.pack("=QQQQQIII28x", *counts, BLOCK, 255, BLOCK)
+
+    def _do_lseek(self, file: Inode, request: Request) -> bytes:
+        at, whence = request.fields("8xqI")
+        if (position := file.content.seek(at, hole=whence == os.SEEK_HOLE)) is None:
+            raise OSError(errno.ENXIO, "after the end of the data")
+        return struct.pack("=Q", position)
 
     def _do_ioctl(self, *_: object) -> None:
         raise OSError(errno.ENOTTY, "not supported")
@@ -192,8 +214,14 @@ class Operations:
         changed = {name: new for name, new in wanted.items() if new and new != getattr(inode, name)}
         if valid & _MTIME and not valid & _SIZE:
             changed["changed_ns"] = seconds * 10**9 + nanoseconds
+        times = {"touched_ns": time.time_ns()}
+        if valid & _ATIME:
+            seconds, nanoseconds = request.fields("32xq16xI")
+            times["accessed_ns"] = seconds * 10**9 + nanoseconds
         if changed and inode is not self.hidden:
-            self._tree.do(Change("change", inode, attributes=changed))
+            self._tree.do(Change("change", inode, attributes=changed | times))
+        else:  # These times alone make no new crash state.
+            vars(inode).update(times, copy=None)
         return self._do_getattr(inode, request)
 
     def _do_getxattr(self, inode: Inode, request: Request) -> bytes:
@@ -275,6 +303,8 @@ class Operations:
     def _do_open(self, inode: Inode, request: Request) -> bytes:
         if self._disk.set_up and request.fields("I")[0] & os.O_ACCMODE:
             self._disk.set_up.program_of(request.thread).files.add(inode)
+        if inode.synchronous and inode not in self._open.values():
+            self._tree.complete_writes(inode)
         handle = next(self._handles)
         self._open[handle] = inode
         return struct.pack("=QI4x", handle, 0 if inode.number in self.uncached else _KEEP_CACHE)
@@ -296,7 +326,13 @@ class Operations:
         at, size = request.fields("8xQI")
         if file is not self.hidden:
             data = request.body[40 : 40 + size]
-            size = self._disk.write(file, at, data, mapped=request.is_mapped_write)
+            size = self._disk.write(
+                file,
+                at,
+                data,
+                mapped=request.is_mapped_write,
+                synchronous=request.is_synchronous_write,
+            )
         return struct.pack("=I4x", size)
 
     def _do_fallocate(self, file: Inode, request: Request) -> None:
@@ -306,7 +342,8 @@ class Operations:
         end = 0 if mode & _PUNCH_HOLE else at + size
         self._disk.change(frees=file.has_space(end))
         change = Change("allocate", file, detail=f"{size:,} bytes at {at:,}", at=at)
-        change.attributes = {"reserved": max(file.reserved, end)}
+        if not mode & _PUNCH_HOLE:
+            change.reserved = range(at, end)
         if mode & (_PUNCH_HOLE | _ZERO_RANGE):
             change.hole, change.detail = size, f"a hole of {change.detail}"
         if not mode & _KEEP_SIZE:
@@ -349,8 +386,9 @@ def _attributes(inode: Inode, *, is_entry: bool = False) -> bytes:
     size = len(os.fsencode(inode.target)) if inode.target else inode.content.size
     # The kernel itself takes the link away from a new file of O_TMPFILE.
     links = len(inode.names) or int(is_entry or inode.number == ROOT)
-    seconds, rest = divmod(inode.changed_ns, 10**9)
-    times, blocks = (seconds, seconds, seconds, rest, rest, rest), -(-size // 512)
+    times_ns = inode.accessed_ns, inode.changed_ns, inode.touched_ns
+    times = [at_ns // 10**9 for at_ns in times_ns] + [at_ns % 10**9 for at_ns in times_ns]
+    blocks = inode.content.space() * (BLOCK // 512)
     return _ATTRIBUTES.pack(
         inode.number, size, blocks, *times, inode.mode, links, *inode.owner, 0, BLOCK, 0
     )

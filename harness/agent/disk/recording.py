@@ -177,6 +177,8 @@ class Recording:
         for write in changes[position : position + 1] if kind == CUT_WRITE else ():
             if sizes := states.cuts(write):
                 tree.apply(replace(write, data=write.data[: sizes[variant % len(sizes)]]))
+        for file in tuple(tree.dirty):
+            tree.complete_writes(file)
         self.log, self._is_full = changes[:position], False
         tree.do(Change("crash", tree.root, detail=kind))
 
@@ -271,7 +273,8 @@ def _sampled(log: Sequence[Change], since: int, until: int) -> set[int]:
 def _operation(change: Change) -> tuple[object, ...]:
     """The fields of ``FileOperation``."""
     verb, path = change.verb, change.path or "."
-    size = "1 byte" if len(change.data) == 1 else f"{len(change.data):,} bytes"
-    detail = f"{size} at {change.at:,}" if change.data else change.detail
+    positions = change.only or range(change.at, change.at + len(change.data))
+    size = "1 byte" if len(positions) == 1 else f"{len(positions):,} bytes"
+    detail = f"{size} at {positions.start:,}" if positions else change.detail
     name = f"{verb} {pattern_of(path)}"
     return change.at_ns, verb, path, name, detail, change.is_mapped, change.has_failed

@@ -4,6 +4,7 @@ A sync saves only what ext4, XFS and btrfs all save:
 
 - The pages and the size of its file, or the entries of its folder. On btrfs, a file that was
   moved into the folder can keep its old name too.
+- Of a write with O_SYNC or O_DSYNC, and of msync(2), only the pages in their range.
 - The names of its file. After fdatasync(2), ext4 can lose those that are newer than the file's
   creation and its last allocation.
 - The changes that these depend on, such as the creation of a parent folder. On btrfs, the parent
@@ -17,12 +18,13 @@ from __future__ import annotations
 import errno
 import itertools
 import stat
+import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from harness.agent.disk.content import ZEROS, patched
+from harness.agent.disk.content import ZEROS, pages_of, patched
 from harness.agent.disk.in_memory import BLOCK
 from harness.agent.disk.inode import RESIZE, Inode, Step
 
@@ -49,7 +51,10 @@ class Change:
         attributes: new values of the inode's fields.
         hole: the number of bytes from ``at`` on that become a hole.
         size: the new size of the file.
+        reserved: the bytes that get space.
         began: for a sync, the moment of its start.
+        only: for a sync, the bytes that it is limited to.
+        is_synchronous: for a write, whether the kernel syncs it before the system call returns.
         moment: the tree's moment after it.
         after: the tree after it, if a recording has kept that.
     """
@@ -65,7 +70,10 @@ class Change:
     data: bytes = b""
     hole: int = 0
     size: int | None = None
+    reserved: range = range(0)
     began: int | None = None
+    only: range | None = None
+    is_synchronous: bool = False
     is_data_only: bool = False
     is_mapped: bool = False
     has_failed: bool = False
@@ -144,16 +152,28 @@ class Tree:
     def resize(self, file: Inode, size: int) -> None:
         """Shortens a file, or appends zeros."""
         detail = f"to {size:,} bytes"
-        self.do(Change("truncate", file, detail=detail, size=size, attributes={"reserved": 0}))
+        self.do(Change("truncate", file, detail=detail, size=size))
 
-    def write(self, file: Inode, at: int, data: bytes, *, mapped: bool = False) -> int:
+    def write(
+        self, file: Inode, at: int, data: bytes, *, mapped: bool = False, synchronous: bool = False
+    ) -> int:
         """Returns the number of written bytes. A gap after the end of the file is a hole."""
-        self.do(change := Change("write", file, at=at, data=data, is_mapped=mapped))
+        change = Change(
+            "write", file, at=at, data=data, is_mapped=mapped, is_synchronous=synchronous
+        )
+        self.do(change)
         return len(change.data)
 
-    def sync(self, inode: Inode, began: int, *, data_only: bool = False) -> None:
+    def sync(
+        self, inode: Inode, began: int, *, data_only: bool = False, only: range | None = None
+    ) -> None:
         """Completes a sync of a file or folder that began at a moment."""
-        self.do(Change("sync", inode, began=began, is_data_only=data_only))
+        self.do(Change("sync", inode, began=began, is_data_only=data_only, only=only))
+
+    def complete_writes(self, file: Inode) -> None:
+        """Saves the synchronous writes of a killed server, because Linux would finish them."""
+        if file.synchronous:
+            self.save(file, self.moment, data_only=True, only=range(0))
 
     def sync_all(self) -> None:
         """Makes everything durable."""
@@ -176,17 +196,20 @@ class Tree:
         if change.verb == "writeback":
             self.settle()
         elif change.began is not None:
-            self.save(inode, change.began, data_only=change.is_data_only)
+            self.save(inode, change.began, data_only=change.is_data_only, only=change.only)
         else:
             self.moment += 1
             if change.initial:
                 inode.become(change.initial)
             if change.data or change.hole or change.size is not None:
                 self._change_content(inode, change)
+            inode.content.reserve(pages_of(change.reserved))
+            for touched in change.inodes() if change.data or not change.has_failed else ():
+                touched.touched_ns = change.wall_ns
             vars(inode).update(change.attributes or (), copy=None)
             for folder, name, _, new in change.entries:
                 folder.put(name, new)
-                folder.changed_ns = change.wall_ns
+                folder.changed_ns = folder.touched_ns = change.wall_ns
             if change.entries:
                 self.journal.append(change)
             if len(self.journal) > MAX_JOURNAL:
@@ -198,6 +221,9 @@ class Tree:
         content, at, end = file.content, change.at, change.at + len(change.data)
         file.changed_ns, file.is_original = change.wall_ns, False
         self._clear(file, at, at + change.hole)
+        if change.verb == "truncate" and change.size is not None and change.size <= content.size:
+            content.reserve(range(-(-change.size // BLOCK), sys.maxsize), on=False)
+        content.reserve(range(-(-at // BLOCK), (at + change.hole) // BLOCK), on=False)
         if change.size is not None and change.size != content.size:
             self._step(file, RESIZE, None)
             if change.size < content.size:
@@ -210,6 +236,8 @@ class Tree:
             at += len(part)
             self._step(file, page, patched(content.blocks.get(page), start, part), len(part), at)
             content.size = max(content.size, at)
+        if change.is_synchronous:
+            file.synchronous += ((self.moment, pages_of(range(change.at, end))),)
 
     def _clear(self, file: Inode, at: int, end: int) -> None:
         blocks, pages = file.content.blocks, range(at // BLOCK, -(-end // BLOCK))
@@ -227,12 +255,14 @@ class Tree:
         file.content.put(page, block)
         self.dirty[file] = None
 
-    def save(self, inode: Inode, until: int, *, data_only: bool = False) -> None:
+    def save(
+        self, inode: Inode, until: int, *, data_only: bool = False, only: range | None = None
+    ) -> None:
         """Makes durable what a sync saves that began at a moment."""
         named = until
         if data_only and stat.S_ISREG(inode.mode):
             named = min(until, inode.last_allocation())
-        self._save_pages(inode, until)
+        self._save_pages(inode, until, only)
         if saved := {
             change
             for change in self.names_at_risk(inode)
@@ -278,9 +308,14 @@ class Tree:
             has_moved_folder |= moves_folder
         self.journal = left[::-1]
 
-    def _save_pages(self, file: Inode, until: int) -> None:
+    def _save_pages(self, file: Inode, until: int, only: range | None = None) -> None:
         if file.unsynced:
-            file.unsynced, file.copy = [step for step in file.unsynced if step.moment > until], None
+            if only is None:
+                file.unsynced = [step for step in file.unsynced if step.moment > until]
+            else:
+                file.unsynced = file.left_unsynced(until, only)
+            file.synchronous = tuple(write for write in file.synchronous if write[0] > until)
+            file.copy = None
         if not file.unsynced:
             self.dirty.pop(file, None)
 

@@ -21,6 +21,11 @@ from tests.unit.agent.tree_files import content, create
 
 PAGE = 4096
 VERBS = ["write"] * 3 + ["create", "mkdir", "link", "rename", "remove", "resize", "sync", "kill"]
+OPERATIONS = st.tuples(
+    st.sampled_from(["write", "write", "synchronous", "msync", "resize", "hole"]),
+    st.sampled_from([0, 7, PAGE, PAGE + 3, 3 * PAGE, 4 * PAGE - 1]),
+    st.sampled_from([1, 1500, PAGE, 2 * PAGE]),
+)
 PLACES = [0, 7, 1500, PAGE, PAGE + 3, 3 * PAGE]
 
 
@@ -182,6 +187,77 @@ def test_a_sync_saves_a_new_path_but_no_write_after_its_start():
     tree.write(file, 0, b"2")
     tree.sync(file, began, data_only=True)
     assert outcomes(disk, "wal/log").keys() == {b"1", b"2"}
+
+
+def write_synchronously(tree, file, at, data):
+    tree.write(file, at, data, synchronous=True)
+    tree.sync(file, tree.moment, data_only=True, only=range(at, at + len(data)))
+
+
+def test_a_synchronous_write_saves_only_its_pages():
+    disk, tree, file = recorded(db=b"o" * 3 * PAGE)
+    tree.write(file, 0, b"n" * 3 * PAGE)
+    write_synchronously(tree, file, PAGE + 1, b"h")
+    assert disk.recording.save_log("log", 0)[0][-1][3:5] == ("sync db", "1 byte at 4,097")
+    kinds = outcomes(disk, "db")
+    assert {data[PAGE : 2 * PAGE] for data in kinds} == {b"nh".ljust(PAGE, b"n")}
+    whole = {data[::PAGE] for data, kind in kinds.items() if kind != "torn"}
+    assert whole == {b"ono", b"nno", b"onn", b"nnn"}
+
+
+def test_a_synchronous_write_saves_the_size_and_the_name_that_it_needs():
+    disk, tree = recorded()
+    file = create(tree, "log", b"n" * 3 * PAGE)
+    write_synchronously(tree, file, PAGE, b"h" * PAGE)
+    kinds = outcomes(disk, "log")
+    assert kinds[bytes(PAGE) + b"h" * PAGE] == "unsynced"
+    assert {data[PAGE : 2 * PAGE] for data in kinds} == {b"h" * PAGE}
+
+
+@pytest.mark.parametrize(("kind", "size"), [("kill", 2 * PAGE), ("cut write", PAGE)])
+def test_a_kill_does_not_keep_a_synchronous_write_from_its_sync(kind, size):
+    disk, tree, file = recorded(log=b"")
+    tree.write(file, 0, b"n" * 2 * PAGE, synchronous=True)
+    disk.recording.save_log("log", 0)
+    disk.recording.return_to("log", (int(kind == "kill"), kind, "", 0), ())
+    assert outcomes(disk, "log").keys() == {b"n" * size}
+
+
+def test_a_synchronous_write_completes_one_whose_sync_has_failed():
+    disk, tree, file = recorded(log=b"")
+    tree.write(file, 0, b"1" * PAGE, synchronous=True)
+    write_synchronously(tree, file, PAGE, b"2")
+    assert outcomes(disk, "log").keys() == {b"1" * PAGE + b"2"}
+
+
+@given(st.lists(OPERATIONS, min_size=2, max_size=8))
+def test_no_state_loses_a_synced_range_or_has_a_page_that_never_existed(operations):
+    disk, tree, file = recorded(db=b"o" * 5000)
+    versions, synced = [content(file)], dict[int, bytes]()
+    for letter, (verb, at, size) in enumerate(operations, ord("a")):
+        if verb == "write":
+            tree.write(file, at, bytes([letter]) * size)
+        elif verb == "synchronous":
+            write_synchronously(tree, file, at, bytes([letter]) * size)
+        elif verb == "msync":
+            tree.sync(file, tree.moment, data_only=True, only=range(at, at + size))
+        elif verb == "resize":
+            tree.resize(file, at)
+        else:
+            tree.do(Change("allocate", file, at=at, hole=size))
+        versions.append(content(file))
+        for start in range(0, 6 * PAGE, PAGE):
+            page = versions[-1][start : start + PAGE]
+            if verb in ("synchronous", "msync") and start < at + size and at < start + PAGE:
+                synced[start] = page
+            elif page != versions[-2][start : start + PAGE]:
+                synced.pop(start, None)
+    for data, kind in outcomes(disk, "db").items():
+        assert all(data[start:].startswith(page) for start, page in synced.items())
+        padded = [version.ljust(len(data), b"\0") for version in versions]
+        unit = 512 if kind == "torn" else PAGE
+        for at in range(0, len(data), unit):
+            assert any(version.startswith(data[at : at + unit], at) for version in padded)
 
 
 def test_a_sync_does_not_save_the_rename_of_its_folder():

@@ -314,13 +314,148 @@ for number in range(20):
     position = sum(operation[0] < returned_ns for operation in operations)
     assert not disks.ask("n1", "fates", log="synced", state=[position, "kill", "", 0], spared=[])
 """
+RANGES = """
+PAGE, FAR = 4096, (1 << 20) + 3 * 4096
+os.chdir(top)
+disks.ask("n1", "record")
+while not disks.ask("n1", "is_watched"):
+    pass
+
+def survivors(commit, flags=0):
+    '''Writes two pages without a sync, and commits. Returns them and the commit's last page.'''
+    while True:
+        Path("db").write_bytes(b"o" * (FAR + PAGE))
+        plain, file = os.open("db", os.O_RDWR), os.open("db", os.O_RDWR | flags)
+        os.fsync(plain)
+        disks.ask("n1", "record")
+        os.pwrite(plain, b"n", 0), os.pwrite(plain, b"n", FAR)
+        commit(file)
+        os.close(plain), os.close(file)
+        operations, _, _ = disks.ask("n1", "save_log", log="all", since=0)
+        if all(operation[1] != "writeback" for operation in operations):  # Any sync(2) saves all.
+            break
+    state = [len(operations), "unsynced", "", 0]
+    disks.ask("n1", "return_to", log="all", state=state, spared=[])
+    data = Path("db").read_bytes()
+    assert data[PAGE : FAR] in (b"n" * (FAR - PAGE), b"o" * (FAR - 2 * PAGE) + b"n" * PAGE)
+    return data[:1] + data[FAR:][:1]
+
+def write(file, flags=0):
+    os.pwritev(file, [b"n" * (FAR - PAGE)], PAGE, flags)  # It takes several requests.
+
+def msync(file, size=PAGE):
+    with mmap.mmap(file, 3 * PAGE, offset=FAR - 2 * PAGE) as view:
+        view[PAGE : 2 * PAGE] = b"n" * PAGE
+        view.flush(PAGE, size)
+
+def fdatasync_with_mapping(file):
+    with mmap.mmap(file, PAGE, offset=FAR - PAGE) as view:
+        view[:] = b"n" * PAGE
+        os.fdatasync(file)
+
+for flags in (os.O_DSYNC, os.O_SYNC):
+    assert survivors(write, flags) == b"oo"
+    assert survivors(lambda file: (write(file), os.fdatasync(file)), flags) == b"nn"
+for flags in (os.RWF_DSYNC, os.RWF_SYNC):
+    assert survivors(lambda file: write(file, flags)) == b"oo"
+assert survivors(fdatasync_with_mapping) == b"nn"
+assert survivors(msync) == b"oo"
+assert survivors(lambda file: msync(file, PAGE + 1)) == b"on"
+
+# After a synchronous write whose sync has failed, the next sync is about the whole file again.
+def fail_and_sync(file):
+    disks.ask("n1", "obey", full=True)  # It allows the overwrite, but no sync.
+    assert linux._libc.write(file, b"n", 1) == -1
+    disks.ask("n1", "obey")
+    write(other := os.open("db", os.O_RDWR))
+    os.close(other)
+    os.fdatasync(file)
+
+assert survivors(fail_and_sync, os.O_DSYNC) == b"nn"
+
+# A server that is killed in a synchronous write finds it durable.
+Path("db").write_bytes(b"")
+disks.ask("n1", "hold", on=True)
+if (child := os.fork()) == 0:
+    os.write(os.open("db", os.O_WRONLY | os.O_DSYNC), b"new")
+while not disks.ask("n1", "syncs")["waiting"]:
+    pass
+os.kill(child, 9)
+os.waitpid(child, 0)
+disks.ask("n1", "hold", on=False)
+for _ in range(5):
+    assert Path("db").read_bytes() == b"new"
+    disks.ask("n1", "lose_power")
+"""
+SPACE = """
+PAGE = 4096
+os.chdir(top)
+
+def seek(at, whence):
+    try:
+        return os.lseek(file, at, whence)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+
+def used_pages():
+    status = os.statvfs(".")
+    assert (status.f_frsize, status.f_bavail) == (PAGE, status.f_bfree)
+    assert os.fstat(file).st_blocks == 8 * (status.f_blocks - status.f_bfree)
+    return status.f_blocks - status.f_bfree
+
+# Holes take no space, but written zeros and reserved pages do.
+file = os.open("sparse", os.O_RDWR | os.O_CREAT)
+os.ftruncate(file, 100 * PAGE + 5)
+assert (used_pages(), seek(0, os.SEEK_DATA), seek(7, os.SEEK_HOLE)) == (0, "ENXIO", 7)
+os.pwrite(file, bytes(PAGE), 10 * PAGE + 1)
+os.link("sparse", "link")
+assert (used_pages(), seek(0, os.SEEK_DATA)) == (2, 10 * PAGE)
+assert [seek(10 * PAGE + 9, to) for to in (os.SEEK_DATA, os.SEEK_HOLE)] == [40969, 12 * PAGE]
+os.posix_fallocate(file, 11 * PAGE, 9 * PAGE)
+os.pwrite(file, b"x", 15 * PAGE)
+assert (used_pages(), seek(12 * PAGE, os.SEEK_DATA)) == (10, 15 * PAGE)
+subprocess.run(f"fallocate -p -o {14 * PAGE + 1} -l {3 * PAGE} sparse", shell=True, check=True)
+assert (used_pages(), seek(12 * PAGE, os.SEEK_DATA)) == (8, "ENXIO")
+with mmap.mmap(file, 0) as view:
+    view[-1] = 1
+    assert seek(12 * PAGE, os.SEEK_DATA) == 100 * PAGE
+assert [seek(100 * PAGE + at, os.SEEK_HOLE) for at in (0, 5)] == [100 * PAGE + 5, "ENXIO"]
+os.ftruncate(file, 13 * PAGE)
+assert used_pages() == 3
+
+# Each change sets ctime, and only a change of the content sets mtime.
+for change in (
+    lambda: os.chmod(file, 0o600),
+    lambda: os.chmod(file, 0o600),
+    lambda: os.setxattr(file, "user.a", b"1"),
+    lambda: os.rename("sparse", "moved"),
+    lambda: os.unlink("link"),
+    lambda: os.utime(file, ns=(1, 2)),
+):
+    os.utime(file, ns=(1, 2))
+    before_ns = time.time_ns()
+    change()
+    status = os.fstat(file)
+    assert (status.st_atime_ns, status.st_mtime_ns) == (1, 2) and status.st_ctime_ns >= before_ns
+os.pwrite(file, b"x", 10 * PAGE)
+assert os.fstat(file).st_ctime_ns == os.fstat(file).st_mtime_ns > status.st_ctime_ns
+
+os.unlink("moved")
+assert used_pages() == 3
+disks.ask("n1", "obey", full=True)
+assert (os.statvfs(".").f_bavail, disks.ask("n1", "counts")[0]) == (0, 1)
+disks.ask("n1", "obey")
+assert used_pages() == 3
+"""
 END = """
 print("done", flush=True)
 os._exit(0)
 """
 
 
-@pytest.mark.parametrize("script", [FAULTS, RECORDING], ids=["faults", "recording"])
+@pytest.mark.parametrize(
+    "script", [FAULTS, RECORDING, RANGES, SPACE], ids=["faults", "recording", "ranges", "space"]
+)
 def test_the_mounted_file_system(tmp_path: Path, script: str) -> None:
     ended = subprocess.run(
         [sys.executable, "-c", MOUNT + script + END, str(tmp_path)],

@@ -50,7 +50,7 @@ def test_a_repair_keeps_new_data_that_equals_the_damage(disk):
 
 def test_a_full_disk_accepts_writes_that_need_no_space(disk):
     log = create(disk.tree, "log", SOUND)
-    log.reserved = 8192
+    log.content.reserve(range(2))
     disk.obey(full=True)
     assert (disk.write(log, len(SOUND), bytes(5000)), disk.write(log, 0, b"x")) == (5000, 1)
     with pytest.raises(OSError, match="No space"):
