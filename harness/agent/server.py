@@ -505,9 +505,9 @@ class Agent:
         """Returns the ``holds`` and the ``functions`` since the previous request."""
         return self._tracer(node).report_holds(share, fatal)
 
-    def _do_release_threads(self, node: str, freezes: bool) -> Answer:
+    async def _do_release_threads(self, node: str, freezes: bool) -> Answer:
         """Ends the holds, and returns the number of restored ``processes``."""
-        return {"processes": self._tracer(node).end_holds(freezes=freezes)}
+        return {"processes": await self._tracer(node).release_holds(freezes=freezes)}
 
     def _do_copy(self, source: str | None, to: str, moves: dict[str, str], written: bool) -> Answer:
         """Copies a bind mount with its owners.

@@ -17,6 +17,8 @@ from harness.runtime.transport import Requests
 
 PLACES_S = 3.0
 """The time for the source lines of one fault. Debug data can have gigabytes."""
+RELEASE_S = 55.0
+"""The time limit for removing all breakpoints. The threads are released first."""
 
 
 class Threads:
@@ -45,7 +47,7 @@ class Threads:
         return Held(news["now_ns"], [*map(hold, news["holds"])], [*news["functions"]], last)
 
     async def release(self, node: str, *, freezes: bool = False) -> int:
-        answer = await self._agent.request("release_threads", node=node, freezes=freezes)
+        answer = await self._agent.request("release_threads", RELEASE_S, node=node, freezes=freezes)
         return int(answer["processes"])
 
     async def places(self, points: Sequence[str]) -> dict[str, str]:

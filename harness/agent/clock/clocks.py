@@ -24,6 +24,7 @@ _DOWN_S, _RUNNING_S = 0.005, 0.5
 """The time between two searches for new processes. The tracer finds children without a search."""
 _POLLS = 20
 """How often the agent checks between two searches whether the server has ended."""
+_RELEASE_POLL_S = 0.02
 _TASK = "traces the server"
 _DIED = f"the helper that {_TASK} has died"
 
@@ -79,6 +80,14 @@ class NodeTracer:
         if (news := self._ask("report_holds", share, fatal)) is None:
             raise ToolFailed(_DIED)  # A clock fault has started another one.
         return dict(news)
+
+    async def release_holds(self, *, freezes: bool = False) -> int:
+        """Like :meth:`end_holds`, but the agent answers other requests meanwhile."""
+        while self._has_holds:
+            if self._ask("release_holds", freezes):
+                break
+            await asyncio.sleep(_RELEASE_POLL_S)
+        return self.end_holds(freezes=freezes)
 
     def end_holds(self, *, freezes: bool = False) -> int:
         """Returns the number of processes whose code equals their files again."""

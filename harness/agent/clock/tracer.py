@@ -5,6 +5,10 @@ way. For a skew, it patches each new program before its first instruction, and c
 
 If the tracer is killed itself, the lease of the patch runs out. A breakpoint has no lease, and
 would crash its server at some later time. So the kernel kills all processes that may have one.
+
+Each signal, fork and breakpoint of the server waits for the tracer, and so does each held thread.
+To set or remove all breakpoints can take many seconds. So these *chores* are done in short slices,
+between which the tracer handles stops, timers and requests.
 """
 
 from __future__ import annotations
@@ -15,7 +19,7 @@ import os
 import resource
 import signal
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -35,6 +39,8 @@ _RENEW_NS = SECOND // 2
 _WAIT_S, _POLL_S = 1.0, 0.0002
 _LOOKS_NS = tuple(SECOND // 100 << doubled for doubled in range(6))
 """When a new program is searched for the libraries that it has loaded. Later, the agent asks."""
+_SLICE_NS = SECOND // 200
+"""How long the tracer works on chores without a break."""
 _HANDLER_TRIES = 20
 """After this number of looks, the signal frame of a waiting thread is taken for an old one."""
 _SIGRETURN = 15
@@ -64,6 +70,12 @@ class Tracer:
         self._breakpoints = Breakpoints()
         self._ends_with_tracer: dict[int, bool] = {}
         """For each thread, whether the kernel kills it if the tracer dies."""
+        self._chores: dict[int, Iterator[None]] = {}
+        """For each process, the remaining steps that set or remove its breakpoints."""
+        self._is_working = False
+        """Whether a timer will continue the chores."""
+        self._restored: list[bool] = []
+        """The results of :meth:`end_holds` so far."""
 
     def begin(self, skew: Mapping[str, Any]) -> None:
         """Sets the skew for :meth:`attach`. Ends the previous one."""
@@ -105,6 +117,7 @@ class Tracer:
                 self.handle_stops()
                 self._look_soon(pid)
             self._set_breakpoints(pid)
+        self._do_chores()
         return refusals
 
     def end(self) -> list[bool]:
@@ -128,7 +141,7 @@ class Tracer:
         deadline, paused = time.monotonic() + _WAIT_S, set(self._paused)
         self.handle_stops()
         # A paused thread runs in the kernel for a moment, and must not be taken for a resumed one.
-        while time.monotonic() < deadline and not (self._skew or self._holds):
+        while time.monotonic() < deadline and not (self._skew or self._holds or self._chores):
             if not (self._threads or "R" in map(_state, paused)):
                 break
             self.handle_stops()
@@ -178,37 +191,84 @@ class Tracer:
         self.handle_stops()
         return self._holds.report(share, fatal) if self._holds else None
 
-    def end_holds(self, freezes: bool = False) -> list[bool]:
-        """Removes all breakpoints. Returns for each process whether its code equals its files.
+    def release_holds(self, freezes: bool = False) -> bool:
+        """Ends the holds at once. Returns whether the chores have removed all breakpoints yet.
 
         With ``freezes``, the held threads stay where they are, and their processes are paused.
         """
-        if (holds := self._holds) is None:
-            return []
-        results = []
-        for pid, process in self._processes.items():
-            with suppress(OSError):
-                results.append(self._breakpoints.clear(pid, process.memory))
-        self._holds = None
-        for thread in holds.held if freezes else ():
-            ptrace.send(thread, signal.SIGSTOP)
-        if holds.is_stopping and not freezes:
-            self._breakpoints.send(signal.SIGCONT)
-        for thread, pid in [*self._threads.items()]:
-            self._interrupt(thread, pid)
-        holds.release()
+        if holds := self._holds:
+            self._holds = None
+            self._chores.clear()
+            for pid in self._processes:
+                self._add_chore(pid, self._remove_breakpoints(pid))
+            for thread in holds.held if freezes else ():
+                ptrace.send(thread, signal.SIGSTOP)
+            if holds.is_stopping and not freezes:
+                self._breakpoints.send(signal.SIGCONT)
+            holds.release()
+        return not self._chores
+
+    def end_holds(self, freezes: bool = False) -> list[bool]:
+        """Completes :meth:`release_holds`.
+
+        Returns for each process whether its code equals its files.
+        """
+        while not self.release_holds(freezes):
+            self._do_chores()
+            self.handle_stops()
+        if not self._skew:
+            for thread, pid in [*self._threads.items()]:
+                self._interrupt(thread, pid)
         self._let_go()
-        return results
+        restored = self._restored
+        self._restored = []
+        return restored
 
     def _is_guarded(self, pid: int) -> bool:
         """Whether a process and its future children may have breakpoints."""
-        threads = [thread for thread, owner in self._threads.items() if owner == pid]
+        threads = self._threads_of(pid)
         return pid in self._processes and all(map(self._ends_with_tracer.get, threads))
 
     def _set_breakpoints(self, pid: int) -> None:
         if self._holds and self._is_guarded(pid):
-            with suppress(OSError):
-                self._breakpoints.follow(pid, self._processes[pid].memory)
+            self._add_chore(pid, self._breakpoints.follow(pid, self._processes[pid].memory))
+
+    def _remove_breakpoints(self, pid: int) -> Iterator[None]:
+        is_clean = True
+        for is_equal in self._breakpoints.clear(pid, self._processes[pid].memory):
+            is_clean &= is_equal
+            yield
+        self._restored.append(is_clean)
+
+    def _add_chore(self, pid: int, steps: Iterator[None]) -> None:
+        self._chores.setdefault(pid, steps)
+        if not self._is_working:
+            self._is_working = True
+            self._timers.add(time.monotonic_ns(), self._work)
+
+    def _work(self) -> None:
+        """Continues the chores. A server that needs the tracer gets half of its time."""
+        self._do_chores()
+        rest_ns = _SLICE_NS if self.handle_stops() else 0
+        self._is_working = bool(self._chores)
+        if self._is_working:
+            self._timers.add(time.monotonic_ns() + rest_ns, self._work)
+
+    def _do_chores(self) -> None:
+        """Does one slice of the chores, the oldest first."""
+        until_ns = time.monotonic_ns() + _SLICE_NS
+        while self._chores and time.monotonic_ns() < until_ns:
+            pid, steps = next(iter(self._chores.items()))
+            try:
+                next(steps)
+            except (StopIteration, OSError):
+                del self._chores[pid]
+                if not self._holds:  # The tracer leaves each thread at its next stop.
+                    for thread in self._threads_of(pid):
+                        self._interrupt(thread, pid)
+
+    def _threads_of(self, pid: int) -> list[int]:
+        return [thread for thread, owner in self._threads.items() if owner == pid]
 
     def _look_soon(self, pid: int) -> None:
         for after_ns in (0, *_LOOKS_NS):
@@ -281,13 +341,14 @@ class Tracer:
 
     # -- stops of threads ------------------------------------------------------------------------
 
-    def handle_stops(self) -> None:
-        """Lets all stopped threads continue. They are collected first, so that none starves."""
-        stops = []
+    def handle_stops(self) -> bool:
+        """Lets all stopped threads continue, and returns whether there were any."""
+        stops = []  # They are collected first, so that none starves.
         with suppress(ChildProcessError):
             while (stop := os.waitpid(-1, ptrace.ALL_THREADS | os.WNOHANG))[0]:
                 stops.append(stop)
         self._handle(stops)
+        return bool(stops)
 
     def _handle(self, stops: Iterable[tuple[int, int]]) -> None:
         for thread, status in stops:
@@ -316,7 +377,8 @@ class Tracer:
 
     def _continue(self, thread: int, event: int, number: int) -> None:
         self._paused.discard(thread)
-        is_traced = bool(self._skew or self._holds)
+        has_breakpoints = bool(self._holds) or self._threads.get(thread) in self._chores
+        is_traced = bool(self._skew) or has_breakpoints
         is_leaving = event == ptrace.EVENT_STOP and not is_traced
         if is_leaving and self._breakpoints.texts and ptrace.is_pending(thread, signal.SIGTRAP):
             ptrace.request(ptrace.CONTINUE, thread)  # It has hit a breakpoint just before the stop.
@@ -325,9 +387,9 @@ class Tracer:
             ptrace.request(ptrace.DETACH, thread)
             self._forget(thread)
             return
-        if self._ends_with_tracer.get(thread) != bool(self._holds):
-            ptrace.end_with_tracer(thread, ends=bool(self._holds))
-            self._ends_with_tracer[thread] = bool(self._holds)
+        if self._ends_with_tracer.get(thread) != has_breakpoints:
+            ptrace.end_with_tracer(thread, ends=has_breakpoints)
+            self._ends_with_tracer[thread] = has_breakpoints
         if event == ptrace.EVENT_STOP and number != signal.SIGTRAP:
             self._paused.add(thread)
             ptrace.request(ptrace.LISTEN, thread)
@@ -335,7 +397,7 @@ class Tracer:
         if not is_traced:
             ptrace.request(ptrace.INTERRUPT, thread)
         # After a skew, it must still leave its system call with its own registers.
-        stops_at_calls = self._skew or not self._holds or thread in self._at_exit
+        stops_at_calls = self._skew or not has_breakpoints or thread in self._at_exit
         is_signal = not event and number != ptrace.IN_SYSCALL
         kind = ptrace.SYSCALL if stops_at_calls else ptrace.CONTINUE
         ptrace.request(kind, thread, number if is_signal else 0)
@@ -348,17 +410,22 @@ class Tracer:
         if self._holds:
             self._holds.forget(thread, is_last=not self._threads)
         if pid in self._processes and pid not in self._threads.values():
-            self._breakpoints.forget(pid)
+            self._forget_code(pid)
             self._processes.pop(pid).memory.close()
+
+    def _forget_code(self, pid: int) -> None:
+        self._breakpoints.forget(pid)
+        self._chores.pop(pid, None)
 
     def _on_new(self, thread: int) -> None:
         self._threads[thread] = int(ptrace.status(thread, "Tgid"))
         if self._threads[thread] == thread:
             process = self._processes[thread] = Process(thread, self._patch)
             if self._holds:
-                self._breakpoints.follow(thread, process.memory, is_fork=True)
+                self._breakpoints.inherit(thread, process.memory)
             elif self._breakpoints.texts:
-                self._breakpoints.clear(thread, process.memory)
+                for _ in self._breakpoints.clear(thread, process.memory):
+                    pass  # As a chore, forks could keep the clean-up from ever ending.
             if self._skew is None:
                 process.restore()
             elif (since := process.inherited()) is not None:
@@ -367,7 +434,7 @@ class Tracer:
 
     def _on_exec(self, pid: int) -> None:
         since = time.monotonic_ns()
-        self._breakpoints.forget(pid)
+        self._forget_code(pid)
         if before := self._processes.pop(pid, None):
             before.memory.close()
             since = before.rules.monotonic.since if before.rules else since

@@ -5,6 +5,9 @@ removed at its first hit, so no instruction has to be repeated or emulated.
 
 No list says which process has which breakpoint, because a fork could copy one at any time. Instead,
 any trap at the start of a function is ours, and the clean-up compares all code with its file.
+
+Twenty processes that have loaded LLVM have gigabytes of code. So the methods that visit all code of
+a process are generators, which the tracer can interrupt after each piece.
 """
 
 from __future__ import annotations
@@ -12,7 +15,9 @@ from __future__ import annotations
 import os
 import re
 import struct
+from collections.abc import Iterator
 from contextlib import suppress
+from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -24,6 +29,7 @@ if TYPE_CHECKING:
 TRAP = 0xCC
 _CODE = re.compile(r"^(\w+)-\w+ r-xp (\w+) (\S+ \d+) +(/.*)$", re.MULTILINE)
 _COMPARED, _SAMPLES = 16, 32
+_PIECE_BYTES = 1 << 19
 
 
 class Text:
@@ -32,6 +38,7 @@ class Text:
     Attributes:
         first: the address of its first byte in the file.
         starts: the offsets of its functions.
+        pieces: the parts that contain these offsets. Each begins at a function.
         wanted: the code with the breakpoints that a new process gets.
     """
 
@@ -44,6 +51,10 @@ class Text:
         offsets = (start - self.first for start in program.starts)
         inside = (at for at in offsets if 0 <= at < len(self.original))
         self.starts = frozenset(at for at in inside if self.original[at] != TRAP)
+        self.pieces: list[slice] = []
+        for _, group in groupby(sorted(self.starts), lambda at: at // _PIECE_BYTES):
+            starts = [*group]
+            self.pieces.append(slice(starts[0], starts[-1] + 1))
         self.wanted = bytearray()
 
     def want_all(self) -> None:
@@ -51,6 +62,12 @@ class Text:
         self.wanted = bytearray(self.original)
         for at in self.starts:
             self.wanted[at] = TRAP
+
+    def pieces_at(self, memory: Memory, base: int) -> Iterator[slice]:
+        """The pieces that a process still has when the caller asks for them."""
+        for piece in self.pieces:
+            if self.is_at(memory, base) and self.is_at(memory, base, piece.start):
+                yield piece
 
     def is_at(self, memory: Memory, base: int, at: int | None = None) -> bool:
         """Whether a process has this code, by samples. It may have unloaded a library just now."""
@@ -95,12 +112,24 @@ class Breakpoints:
             text.want_all()
         self._filled.clear()
 
-    def follow(self, pid: int, memory: Memory, *, is_fork: bool = False) -> None:
-        """Sets the wanted breakpoints in new code of a process. A fork has its parent's."""
-        filled, self._filled[pid] = self._filled.get(pid, {}), self._look(pid, memory)
-        for text, base in () if is_fork else self._filled[pid].items():
-            if text.starts and filled.get(text) != base and text.is_at(memory, base):
-                memory.write(base, bytes(text.wanted))
+    def inherit(self, pid: int, memory: Memory) -> None:
+        """Notes a fork, which has the breakpoints that its parent had got by then."""
+        self._filled[pid] = {}
+        for text, base in self._look(pid, memory).items():
+            for piece in text.pieces[-1:]:
+                last = piece.stop - 1
+                if memory.read(base + last, 1)[0] == text.wanted[last]:
+                    self._filled[pid][text] = base
+
+    def follow(self, pid: int, memory: Memory) -> Iterator[None]:
+        """Sets the wanted breakpoints in new code of a process. Yields after each piece."""
+        filled = self._filled.get(pid, {})
+        self._filled[pid] = self._look(pid, memory)
+        for text, base in self._filled[pid].items():
+            if filled.get(text) != base:
+                for piece in text.pieces_at(memory, base):
+                    memory.write(base + piece.start, bytes(text.wanted[piece]))
+                    yield
 
     def forget(self, pid: int) -> None:
         """Notes that a process has ended, or runs another program."""
@@ -144,15 +173,19 @@ class Breakpoints:
                     return Function(text, at)
         return None
 
-    def clear(self, pid: int, memory: Memory) -> bool:
-        """Removes all breakpoints of a process. Returns whether its code equals its files again."""
-        is_clean = True
+    def clear(self, pid: int, memory: Memory) -> Iterator[bool]:
+        """Removes all breakpoints of a process. Yields whether each piece equals its file again."""
         for text, base in self._look(pid, memory).items():
-            is_changed = text.starts and memory.read(base, len(text.original)) != text.original
-            if is_changed and text.is_at(memory, base):
-                memory.write(base, text.original)
-                is_clean &= memory.read(base, len(text.original)) == text.original
-        return is_clean
+            for piece in text.pieces_at(memory, base):
+                original = text.original[piece]
+                address = base + piece.start
+                is_clean = True
+                # If a library has just been unloaded, the others must still be cleared.
+                with suppress(OSError):
+                    if memory.read(address, len(original)) != original:
+                        memory.write(address, original)
+                        is_clean = memory.read(address, len(original)) == original
+                yield is_clean
 
     def _look(self, pid: int, memory: Memory) -> dict[Text, int]:
         """Finds the code that a process has now."""

@@ -4,15 +4,19 @@ import asyncio
 import os
 import platform
 import re
+import select
 import shutil
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 from harness.agent import ptrace
+from harness.agent.clock.tracer import Tracer
+from harness.agent.helper import Timers
 from harness.agent.servers import processes
 from harness.agent.threads.programs import Program
 from harness.agent.tools import ToolFailed
@@ -184,6 +188,45 @@ def test_a_debugger_finds_the_held_thread_at_its_function(server):
     server.clock.end_holds(freezes=True)
     eventually(lambda: not server.tracer and server.find()[0].stopped)
     assert RACE in where_threads_stand(server)
+    assert server.changed_bytes() == 0
+
+
+def test_threads_are_released_and_served_before_the_breakpoints_are_removed(server):
+    timers = Timers()
+    tracer = Tracer(timers)
+
+    def is_held():
+        timers.run(time.monotonic_ns())
+        tracer.report_holds(SHARE, {RACE: HOUR})
+        return RACE in where_threads_stand(server) and tracer._holds.held
+
+    def has_answered():
+        tracer.handle_stops()
+        return select.select([server.process.stdout], [], [], 0)[0]
+
+    try:
+        tracer.begin_holds(ORDER | {"only": [RARE]})
+        assert tracer.attach([server.process.pid]) == []
+        eventually(is_held)
+        assert not tracer.release_holds()
+        for word, answer in (("lost", 0), ("fork", 7)):  # The first needs the held thread's lock.
+            server.send(word)
+            eventually(has_answered)
+            assert server.answer() == answer
+        assert server.changed_bytes() > 100
+    finally:
+        restored = tracer.end_holds()
+        eventually(lambda: not (tracer.handle_stops() or server.tracer))
+    assert (restored, server.changed_bytes()) == ([True], 0)
+
+
+def test_the_agent_does_other_work_during_a_release(server):
+    async def release():
+        other_work = asyncio.create_task(asyncio.sleep(0))
+        return await server.clock.release_holds(), other_work.done()
+
+    server.begin()
+    assert server.run(release()) == (1, True)
     assert server.changed_bytes() == 0
 
 
