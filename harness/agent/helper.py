@@ -74,6 +74,8 @@ class Helper:
                 if not part:
                     raise ConnectionResetError
                 data += part
+        except TimeoutError as error:
+            raise ToolFailed(f"the helper that {self._task} did not answer in time") from error
         except OSError as error:
             raise ToolFailed(f"the helper that {self._task} has died") from error
         return json.loads(data)

@@ -247,12 +247,14 @@ class Tracer:
             self._timers.add(time.monotonic_ns(), self._work)
 
     def _work(self) -> None:
-        """Continues the chores. A server that needs the tracer gets half of its time."""
+        """Continues the chores. New breakpoints cause many stops, which get half of the time."""
+        due_ns = time.monotonic_ns()
         self._do_chores()
-        rest_ns = _SLICE_NS if self.handle_stops() else 0
+        if self.handle_stops() and self._holds:
+            due_ns = time.monotonic_ns() + _SLICE_NS
         self._is_working = bool(self._chores)
         if self._is_working:
-            self._timers.add(time.monotonic_ns() + rest_ns, self._work)
+            self._timers.add(due_ns, self._work)
 
     def _do_chores(self) -> None:
         """Does one slice of the chores, the oldest first."""
