@@ -35,6 +35,8 @@ PACKAGES = {"ext4": "e2fsprogs", "xfs": "xfsprogs", "btrfs": "btrfs-progs"}
 OPTIONS = {"ext4": ["-b", "4096", "-E", "lazy_itable_init=0"]}
 VERBS = ["write", "append", "flush"] * 3 + ["create", "rename", "fsync"] * 2
 VERBS += ["mkdir", "link", "remove", "truncate", "allocate", "punch", "fdatasync", "commit"]
+WITH_RANGES = [*VERBS, "synchronous", "synchronous"]
+"""Not for btrfs, where a synchronous write saves its whole file."""
 PLACES = [0, 100, BLOCK, BLOCK + 700, 2 * BLOCK, 3 * BLOCK, 4 * BLOCK + 9]
 BTRFS_START_SYNC, BTRFS_WAIT_SYNC = 0x80089418, 0x40089416
 libc, long = ctypes.CDLL(None), ctypes.c_int64
@@ -43,7 +45,8 @@ libc, long = ctypes.CDLL(None), ctypes.c_int64
 class Twins:
     """A real folder and a tree with the same files."""
 
-    def __init__(self, top, seed):
+    def __init__(self, top, seed, verbs):
+        self.verbs = verbs
         self.top, self.rng, self.tree, self.done = top, random.Random(seed), Tree(), []
         self.ends = set()  # ext4 can store the end of an allocation as the size.
         self.synced = 0
@@ -58,7 +61,7 @@ class Twins:
             libc.syncfs(self.open[self.tree.root])
             self.tree.sync_all()
             self.done = [{path: inode.content.size for path, inode in self.tree.root.walk()}]
-            verbs = self.rng.sample(VERBS, self.rng.randint(6, len(VERBS)))
+            verbs = self.rng.sample(self.verbs, self.rng.randint(6, len(self.verbs)))
             for verb in self.rng.choices(verbs, k=self.rng.randint(3, 16)):
                 self.step(verb)
             for descriptor in self.open.values():
@@ -118,6 +121,13 @@ class Twins:
             at = at if verb == "write" else file.content.size
             os.pwrite(descriptor, data := bytes([self.rng.randint(1, 255)]) * size, at)
             tree.write(file, at, data)
+        elif verb == "synchronous":
+            data = bytes([self.rng.randint(1, 255)]) * size
+            flag = self.rng.choice((os.RWF_DSYNC, os.RWF_SYNC))
+            os.pwritev(descriptor, [data], at, flag)
+            tree.write(file, at, data, synchronous=True)
+            tree.sync(file, tree.moment, data_only=flag == os.RWF_DSYNC, only=range(at, at + size))
+            self.synced = tree.moment
         elif verb == "flush":
             at, size = self.rng.randint(0, file.content.size), self.rng.choice((1, size))
             assert libc.sync_file_range(descriptor, long(at), long(size), 7) == 0
@@ -148,14 +158,14 @@ def mounted(image, top):
         yield Path(f"/proc/{holder.pid}/root{top}/data")
 
 
-def crash(empty, seed):
+def crash(empty, seed, verbs):
     """Returns the twins before the crash, and the real files after it. A folder is None."""
     image, copy, top = (empty.with_name(name) for name in ("image", "copy", "top"))
     top.mkdir(exist_ok=True)
     subprocess.run(["cp", "--sparse=always", empty, image], check=True)
     with mounted(image, top) as data:
         data.mkdir()
-        with (twins := Twins(data, seed)).run():
+        with (twins := Twins(data, seed, verbs)).run():
             subprocess.run(["cp", image, copy], check=True)
     with mounted(copy, top) as data:
         paths = {str(path.relative_to(data)): path for path in data.rglob("*")}
@@ -248,7 +258,7 @@ def formatted(folder: Path, system: str) -> Path:
 def test_the_model_allows_what_is_left(tmp_path, system):
     empty, kinds = formatted(tmp_path, system), Counter[str]()
     for seed in range(500):
-        twins, real = crash(empty, seed)
+        twins, real = crash(empty, seed, VERBS if system == "btrfs" else WITH_RANGES)
         kinds[kind := kind_of(twins, real, system)] += 1
         assert kind, (seed, twins.done)
     print(system, dict(kinds))

@@ -34,7 +34,7 @@ from harness.agent.tools import Refused
 _BUFFER = memoryview(bytearray(MAX_WRITE + 4096))
 """The kernel refuses a read if the buffer is smaller than the largest request."""
 _BATCH = 64
-_POLL_NS = 5_000_000
+_POLL_NS, _LOOK_POLL_NS = 5_000_000, 500_000
 _LATE_S = 0.5
 """For this long after a call of sync(2), another one may have returned without being noticed."""
 _BURST_S = 10.0
@@ -210,7 +210,7 @@ class Mount:
             if (sync := self._syncs.get(unique)) is None:
                 continue
             if sync.look and sync.look.is_alive():
-                self._timers.add(time.monotonic_ns() + _POLL_NS, partial(self._finish, unique))
+                self._timers.add(time.monotonic_ns() + _LOOK_POLL_NS, partial(self._finish, unique))
                 continue
             del self._syncs[unique]
             only = sync.look.only if sync.look else sync.only

@@ -91,7 +91,13 @@ class Inode:
             page for moment, written in self.synchronous if moment <= until for page in written
         }
         pages.update(filter(pages_of(positions).__contains__, (step.page for step in earlier)))
-        cleared = {step.page: step.moment for step in earlier if not step.size}
+        resizes = {step.moment for step in earlier if step.page == RESIZE}
+        cleared = {
+            step.page: step.moment
+            for step in earlier
+            # Zeros at the edge of a hole are an ordinary change of their page.
+            if not step.size and (step.moves or step.moment in resizes)
+        }
         resized = cleared.get(RESIZE, 0)
         needed = (max([-1, *pages, *pages_of(positions)[-1:]]) + 1) * BLOCK
         size = max(self.size_after(resized), min(needed, self.size_after(until)))

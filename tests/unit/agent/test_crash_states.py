@@ -214,6 +214,13 @@ def test_a_synchronous_write_saves_the_size_and_the_name_that_it_needs():
     assert {data[PAGE : 2 * PAGE] for data in kinds} == {b"h" * PAGE}
 
 
+def test_a_synchronous_write_saves_a_hole_but_not_the_zeros_at_its_edge():
+    disk, tree, file = recorded(db=b"o" * 3 * PAGE)
+    tree.do(Change("allocate", file, at=1, hole=2 * PAGE - 1))
+    write_synchronously(tree, file, 2 * PAGE, b"n")
+    assert {data[1::PAGE] for data in outcomes(disk, "db")} == {b"o\0o", b"\0\0o"}
+
+
 @pytest.mark.parametrize(("kind", "size"), [("kill", 2 * PAGE), ("cut write", PAGE)])
 def test_a_kill_does_not_keep_a_synchronous_write_from_its_sync(kind, size):
     disk, tree, file = recorded(log=b"")
