@@ -110,6 +110,17 @@ runs:
         path: ${{ steps.settings.outputs.out }}/results.sqlite*
         key: ${{ steps.settings.outputs.results-key }}
         restore-keys: ${{ steps.settings.outputs.results-prefix }}
+    # Libraries run only in network namespaces. A hosted runner is discarded after the job, but the
+    # settings of a self-hosted one belong to its owner.
+    - name: Allow user namespaces
+      if: runner.environment == 'github-hosted'
+      shell: bash
+      run: |
+        setting=kernel.apparmor_restrict_unprivileged_userns
+        if [ "$(sysctl -n "$setting" 2>/dev/null)" = 1 ]; then
+          sudo -n sysctl -w "$setting=0" ||
+            echo "::notice title=No user namespaces::The job cannot change $setting, so the runtime netns may not work."
+        fi
     - name: Run the suite
       id: suite
       shell: bash

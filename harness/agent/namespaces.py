@@ -9,11 +9,20 @@ the last process, so no cleanup is needed.
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from harness.agent import linux
 
 _NEW_NAMESPACES = linux.CLONE_NEWPID | linux.CLONE_NEWNET | linux.CLONE_NEWNS
+
+_APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
+_SETTINGS = {
+    _APPARMOR: ("1", "0"),
+    "kernel.unprivileged_userns_clone": ("0", "1"),
+    **{f"user.max_{kind}_namespaces": ("0", "10000") for kind in ("user", "net", "mnt", "pid")},
+}
+"""Settings of the kernel, each with the value that forbids namespaces and one that allows them."""
 
 
 class CannotIsolate(Exception):
@@ -21,6 +30,25 @@ class CannotIsolate(Exception):
 
     The message says why and what to do.
     """
+
+
+def how_to_allow(settings: Path = Path("/proc/sys")) -> str:
+    """What the user can do if this machine refuses new namespaces."""
+    changes = []
+    for name, (forbidding, allowing) in _SETTINGS.items():
+        with suppress(OSError):  # Most kernels have only some of these settings.
+            if (settings / name.replace(".", "/")).read_text().strip() == forbidding:
+                changes.append(f"{name}={allowing}")
+    if changes:
+        return (
+            f"To allow them, run `sudo sysctl -w {' '.join(changes)}`. If this is a container, "
+            "run that on its host, and start the container with --privileged."
+        )
+    return (
+        "No setting of this kernel forbids them, so a sandbox or a container does. Leave the "
+        "sandbox, or start the container with --privileged. If its host has Ubuntu 24.04 or "
+        f"later, also run `sudo sysctl -w {_APPARMOR}=0` there."
+    )
 
 
 def enter() -> None:
@@ -32,13 +60,12 @@ def enter() -> None:
     Raises:
         CannotIsolate: the kernel or a security policy does not allow this.
     """
+    remedy = how_to_allow()  # In a new user namespace, the settings would have other values.
     try:
         _unshare()
     except OSError as error:
         raise CannotIsolate(
-            f"{error.strerror}: creating namespaces needs root, or user namespaces "
-            "(sysctl kernel.unprivileged_userns_clone=1, user.max_user_namespaces > 0, "
-            "kernel.apparmor_restrict_unprivileged_userns=0)"
+            f"{error.strerror}: creating namespaces needs root, or user namespaces. {remedy}"
         ) from error
     linux.die_with_parent()
     child = os.fork()

@@ -59,6 +59,7 @@ class GitHub:
             "GITHUB_RUN_ATTEMPT": str(attempt),
             "GITHUB_OUTPUT": str(top / "output"),
             "GITHUB_STEP_SUMMARY": str(top / "summary.md"),
+            "RUNNER_ENVIRONMENT": "self-hosted",
             "RUNNER_TEMP": str(top / "temp"),
         }
         return Job(self, top / "work", env, run, matrix)
@@ -82,6 +83,7 @@ class Job:
         assert (inputs or {}).keys() <= defaults.keys()
         values = {f"inputs.{name}": it for name, it in (defaults | (inputs or {})).items()}
         values |= {"runner.temp": self.env["RUNNER_TEMP"]}
+        values |= {"runner.environment": self.env["RUNNER_ENVIRONMENT"]}
         values |= {"toJSON(matrix)": json.dumps(self.matrix, indent=2)}
         self.failed, self.log = False, ""
         for step in ACTION["runs"]["steps"]:

@@ -35,6 +35,7 @@ seed = 3
 json = true
 out = "results"
 """
+APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
 EMPTY = {"harness.toml": ""}
 
 
@@ -138,6 +139,28 @@ def test_drivers_are_installed_and_the_job_keeps_its_python(github: GitHub) -> N
     assert (job.env["PATH"], [it.name for it in added.iterdir()]) == (path, ["harness"])
     later = subprocess.check_output([added / "harness", "a b", "c"], env=job.env, cwd=job.workspace)
     assert later == b"<a b><c>"
+
+
+@pytest.mark.parametrize(
+    ("runner", "sysctl", "sudo", "logged"),
+    [
+        ("github-hosted", "echo 1", 'echo "sudo $*"', f"sudo -n sysctl -w {APPARMOR}=0"),
+        ("github-hosted", "echo 1", "exit 1", f"::The job cannot change {APPARMOR}"),
+        ("github-hosted", "exit 255", 'echo "sudo $*"', ""),
+        ("self-hosted", "echo 1", 'echo "sudo $*"', ""),
+    ],
+)
+def test_only_a_hosted_runner_gets_user_namespaces(github, runner, sysctl, sudo, logged) -> None:
+    tools = GitHub(github.folder, github.folder / "tools")
+    tools.programs.mkdir()
+    install(tools, "sysctl", sysctl)
+    install(tools, "sudo", sudo)
+    job = github.job(EMPTY)
+    job.env |= {"RUNNER_ENVIRONMENT": runner, "PATH": f"{tools.programs}:{job.env['PATH']}"}
+    job.use()
+    assert not job.failed, job.log
+    assert logged in job.log.partition("<suite>")[0]
+    assert (APPARMOR in job.log) == bool(logged)
 
 
 def test_nothing_is_saved_if_the_installation_fails(github: GitHub) -> None:
