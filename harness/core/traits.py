@@ -120,7 +120,7 @@ class TargetTraits(_Traits):
     value_type: type = int
     """The type of the values that clients take. With str or bytes, values can be large."""
     inherits_environment = False
-    """Whether servers in network namespaces inherit environment variables from the harness."""
+    """Whether the servers are the user's programs, and inherit the harness's variables."""
     operator_actions: Operator | None = None
     """Changes members and leaders, unless the target implements these protocols itself."""
     upgraded_server: Callable[[Place], ServerSpec] | None = None

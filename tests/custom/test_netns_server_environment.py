@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import secrets
 import shlex
 import shutil
 
@@ -9,21 +10,25 @@ import pytest
 
 from harness.core.cluster import Provision
 from harness.core.plan import RunSpec
+from harness.core.traits import TargetTraits
 from harness.runs.plan.system import System
 from tests.cli.commands import need
 
 pytestmark = pytest.mark.netns
 
 
-def output_of(script, folder, *, disks=False):
-    need("netns")
+def output_of(script, folder, *, disks=False, runtime="netns", target="custom"):
+    need(runtime)
     server = shlex.join(["sh", "-c", f"{script}; echo ended"])
-    system = System(RunSpec(target="custom", server=server, client="cat", runtime="netns", nodes=1))
+    client = "cat" if target == "custom" else ""
+    system = System(RunSpec(target=target, server=server, client=client, runtime=runtime, nodes=1))
     if disks and (reason := system.runtime.lacks("disk")):
         pytest.skip(reason)
 
     async def run():
-        request = Provision("server", ("n1",), folder, target=system.target, disks=disks)
+        request = Provision(
+            secrets.token_hex(4), ("n1",), folder, target=system.target, disks=disks
+        )
         async with system.runtime.provision(request) as cluster, asyncio.timeout(60):
             await cluster.processes.launch("n1", system.target.server(cluster.place("n1")))
             while "ended" not in (log := (folder / "n1/log.txt").read_text()):  # noqa: ASYNC110
@@ -33,11 +38,32 @@ def output_of(script, folder, *, disks=False):
     return asyncio.run(run())
 
 
-def test_variables_reach_the_server_unless_they_describe_the_host(tmp_path, monkeypatch):
+@pytest.mark.parametrize("target", ["custom", "etcd"])
+def test_variables_reach_the_server_unless_they_describe_the_host(target, tmp_path, monkeypatch):
     for name in ("DEFECT", "http_proxy", "XDG_DATA_HOME"):
         monkeypatch.setenv(name, "x")
     script = 'echo "$DEFECT,$http_proxy,$XDG_DATA_HOME"; basename "$HOME"'
-    assert output_of(script, tmp_path / "nodes") == ["x,,", "n1"]
+    assert output_of(script, tmp_path / "nodes", target=target) == ["x,,", "n1"]
+
+
+@pytest.mark.parametrize(
+    "target",
+    ["etcd", "etcd-lock", "nacos", "nats", "postgresql", "pysyncobj", "redis", "zookeeper"],
+)
+def test_a_known_system_inherits_variables_only_with_the_users_command(target):
+    for server in ("", "sh"):
+        system = System(RunSpec(target=target, server=server, runtime="netns"))
+        assert TargetTraits.of(system.target).inherits_environment == bool(server)
+
+
+@pytest.mark.docker
+def test_in_docker_the_server_has_its_variables_and_all_system_calls(tmp_path, monkeypatch):
+    for name in ("DEFECT", "http_proxy"):
+        monkeypatch.setenv(name, "x")
+    script = "echo $DEFECT,$http_proxy; grep -E '^(Seccomp|NoNewPrivs|CapEff):' /proc/self/status"
+    variables, *lines = output_of(script, tmp_path / "nodes", runtime="docker")
+    assert variables == "x,"
+    assert dict(map(str.split, lines)) == {"CapEff:": "0" * 16, "NoNewPrivs:": "1", "Seccomp:": "0"}
 
 
 @pytest.mark.skipif(

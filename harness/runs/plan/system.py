@@ -311,7 +311,7 @@ class System(Hosting):
         if is_name and plugins.is_known_system(spec.target):
             yield f"target {spec.target} is only a name here: its client and servers are not used"
         yield from isolation_notes(spec)
-        if spec.server and runtime.name != "netns":
+        if spec.server and runtime.name not in ("netns", "docker"):
             how = "--vm-env NAME" if runtime.name == VM else "--server 'env NAME=VALUE …'"
             yield f"servers do not inherit your environment variables here (pass them with {how})"
         if isinstance(runtime, OnOtherMachines):

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.traits import TargetTraits
 from harness.runtime import disks
 from harness.runtime.controls import AgentCluster, Processes, Resources, prepare_network
 from harness.runtime.docker import images, subnets
@@ -20,7 +21,7 @@ from harness.runtime.docker.engine import ContainerSpec, EngineFailure
 from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.provisioner import Provisioner
 from harness.runtime.host_python import interpreter
-from harness.runtime.netns import groups
+from harness.runtime.netns import environment, groups
 from harness.runtime.port_forwarder import LOOPBACK
 from harness.runtime.transport import HARNESS
 
@@ -91,6 +92,11 @@ class NodeProvisioner(Provisioner):
     published: dict[str, int] = field(default_factory=dict)
     executions: dict[str, str] = field(default_factory=dict)
     """Node → the engine's ID of the last start of its server."""
+
+    @property
+    def _runs_own_server(self) -> bool:
+        """Whether nodes run the user's program of this host, which must work as with netns."""
+        return bool(self.folders) and TargetTraits.of(self.request.target).inherits_environment
 
     async def build(self) -> DockerCluster:
         """Creates the cluster. If this fails, the caller still has to call :meth:`end`.
@@ -166,6 +172,8 @@ class NodeProvisioner(Provisioner):
         # process ends with its standard input, which the harness holds, so no node outlives the
         # harness. When the first process of a container ends, the kernel kills all others. Neither
         # this process nor the server needs a capability.
+        # Docker's seccomp profile forbids system calls that servers use, such as those of io_uring.
+        seccomp = ("seccomp=unconfined",) if self._runs_own_server else ()
         spec = ContainerSpec(
             name=self.name(node),
             image=self.image,
@@ -178,7 +186,7 @@ class NodeProvisioner(Provisioner):
             network=self.name("net"),
             address=address,
             publish=(tcp_proxy.PORT,) if self.publish else (),
-            security=("no-new-privileges", "label=disable"),
+            security=("no-new-privileges", "label=disable", *seccomp),
         )
         container = await self.calls(self.engine.create, spec)
         self.containers[node] = container
@@ -199,11 +207,12 @@ class NodeProvisioner(Provisioner):
     async def _spawn(self, node: str, spec: ServerSpec) -> None:
         # Programs of this host are found through this host's PATH.
         path = {"PATH": os.environ.get("PATH", os.defpath)} if self.folders else {}
+        inherited = environment.inherited() if self._runs_own_server else {}
         self.executions[node] = await self.calls(
             self.engine.execute,
             self.containers[node],
             ("sh", "-c", 'exec "$@" >>log.txt 2>&1 </dev/null', "sh", *spec.argv),
-            env={"HOME": HOME, "LANG": "C.UTF-8", **path, **spec.env},
+            env={"HOME": HOME, "LANG": "C.UTF-8", **path, **inherited, **spec.env},
             user=self.user,
             workdir=HOME,
         )

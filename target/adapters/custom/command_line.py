@@ -75,13 +75,14 @@ def can_find_peers(command: str) -> bool:
 
 
 def offer_other_commands(target: Any, options: TargetOptions) -> None:
-    """Gives a target with ``--server`` its upgrade, and the files of its other commands.
+    """Gives a target with ``--server`` its variables, its upgrade, and other commands' files.
 
     Raises:
         UsageError: a command is wrong.
     """
     if not options.server:
         return
+    target.inherits_environment = True
     others = [expand_rejoin(options.rejoin, ANY_PLACE).argv] if options.rejoin else []
     if options.upgrade:
         if others and COMMAND not in others[0]:

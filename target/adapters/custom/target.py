@@ -157,7 +157,7 @@ class CustomTarget:
         self._needs_set_up = hasattr(self._client, "set_up_cluster")
         self._asks_program = isinstance(self._client, str)
         """Whether it is still unknown if the client program can name the leader."""
-        self.inherits_environment = bool(options.server or options.host)
+        self.inherits_environment = bool(options.host)
         self.value_type = value_type_of(self._client)
         self._errors = ClientErrors()
         self._pool = ProgramPool(str(self._client), options)
