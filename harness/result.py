@@ -122,7 +122,7 @@ def result_of(record: RunRecord, *, kept: bool) -> Result:
             raise EnvironmentFailure(how.sentence)
         case ExitCode.INTERNAL:
             crash = record.folder / "crash.txt"
-            trace = f"\n{crash.read_text()}" if crash.exists() else ""
+            trace = f"\n{crash.read_text('utf-8')}" if crash.exists() else ""
             raise HarnessError(how.sentence + Redactor(record.secrets).output(trace))
     scripted = record.plan is not None and record.plan.script is not None
     record = with_cause(record, store=kept) if kept or not scripted else record

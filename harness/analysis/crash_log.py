@@ -202,7 +202,7 @@ def panics(log: Path) -> Mapping[str, int]:
     """Counts each panic and failed assertion in a log. Lines with other numbers count as equal."""
     first: dict[str, str] = {}
     counts: Counter[str] = Counter()
-    with suppress(OSError), log.open(errors="replace") as file:
+    with suppress(OSError), log.open(encoding="utf-8", errors="replace") as file:
         for line in map(quoted, filter(_is_panic, file)):
             counts[first.setdefault(_NUMBERS.sub(r"\1", line), line)] += 1
     return counts

@@ -25,6 +25,7 @@ from harness import __version__
 from harness.core.errors import HarnessError
 from harness.core.gc_control import gc_disabled
 from harness.core.settings import without_secrets_of
+from harness.core.utf8 import restart_in_utf8
 from harness.core.verdict import ExitCode
 from harness.privacy.output import delivered
 from harness.privacy.redaction import Redactor
@@ -130,6 +131,8 @@ def main(arguments: list[str] | None = None) -> int:
     if sys.platform == "win32":
         words = "Windows is not supported. Install and run the harness in WSL2."
         return _complain(words, ExitCode.ENVIRONMENT)
+    if arguments is None:
+        restart_in_utf8()
     given = sys.argv[1:] if arguments is None else arguments
     with _signals(), delivered():
         # Not list(…): after `harness list` that name is a module here.

@@ -51,7 +51,7 @@ def new_command(kind: str, name: str, language: str | None) -> None:
         if path.exists():
             raise UsageError(f"{path} already exists. Choose another name.")
     for path, template in files.items():
-        text = (TEMPLATES / template).read_text()
+        text = (TEMPLATES / template).read_text("utf-8")
         path.parent.mkdir(exist_ok=True)
-        path.write_text(text.replace("Example", title).replace("example", name))
+        path.write_text(text.replace("Example", title).replace("example", name), "utf-8")
     click.echo(advice)

@@ -77,7 +77,7 @@ def make_app(out: Path, *, local: bool) -> Starlette:
         if not folder.resolve().is_relative_to(out.resolve()) or not is_run_folder(folder):
             raise HTTPException(404)
         if (stored := folder / "report.html").is_file():
-            return HTMLResponse(stored.read_text(), headers=HEADERS)
+            return HTMLResponse(stored.read_text("utf-8"), headers=HEADERS)
         try:
             text = html.render(build(with_cause(load_run(folder))))
         except HarnessError as error:

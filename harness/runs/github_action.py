@@ -23,6 +23,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.core.errors import UsageError
+from harness.core.utf8 import restart_in_utf8
 from harness.runs.plan.config import read_suite
 from harness.store.sharing import is_shared
 
@@ -71,9 +72,9 @@ def uploads(out: Path) -> dict[str, str]:
 def _reserve(out: Path, job_folder: Path) -> tuple[Path, bool]:
     """A folder for runs that this job has not used yet, and whether this is the job's first use."""
     file = job_folder / "harness-outs"
-    used = file.read_text().splitlines() if file.exists() else []
+    used = file.read_text("utf-8").splitlines() if file.exists() else []
     free = Path(f"{out}-{len(used) + 1}") if str(out) in used else out
-    file.write_text("\n".join([*used, str(free)]))
+    file.write_text("\n".join([*used, str(free)]), "utf-8")
     if not free.exists():
         # Otherwise a later suite in this job would take these runs for changes of the code.
         free.mkdir(parents=True)
@@ -93,6 +94,7 @@ def _digest(content: bytes) -> str:
 
 
 def _main() -> None:
+    restart_in_utf8()
     outputs = uploads(Path(sys.argv[1])) if sys.argv[1:] else settings(os.environ)
     # With a delimiter, a line break in an input cannot begin another output.
     end = secrets.token_hex(8)

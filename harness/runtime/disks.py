@@ -148,4 +148,5 @@ async def save_listing(agent: Agent, folder: Path, prefix: str = f"{DATA}/") -> 
         answer = await agent.request("listing")
         for node, files in answer["nodes"].items():
             lines = [f"{size:>12}  {prefix}{path}" for path, size in files]
-            (folder / node / LISTING).write_text("".join(f"{line}\n" for line in lines))
+            text = "".join(f"{line}\n" for line in lines)
+            (folder / node / LISTING).write_text(text, "utf-8", "surrogateescape")

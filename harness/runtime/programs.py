@@ -33,7 +33,7 @@ def run(
             argv,
             check=False,
             capture_output=True,
-            text=True,
+            encoding="utf-8",
             errors="replace",
             timeout=timeout_s,
             env=env,

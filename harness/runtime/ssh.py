@@ -104,7 +104,7 @@ class SshRuntime(RemoteRuntime):
                 [*ssh, "-G", self._hosts[node]],
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
-                text=True,
+                errors="surrogateescape",
                 check=False,
                 timeout=30,
             )

@@ -91,7 +91,7 @@ def _work(work: Work, writer: Connection, others: Sequence[Connection]) -> NoRet
             reader.close()
         for number in ENDING:
             signal.signal(number, signal.SIG_IGN)
-        sys.stdout = sys.stderr = Path(os.devnull).open("w")  # noqa: SIM115
+        sys.stdout = sys.stderr = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115
         work(writer.send)
     except Exception:
         writer.send(WorkerError(traceback.format_exc()))

@@ -251,7 +251,7 @@ def _axis(name: str, entries: object, path: Path) -> Iterator[dict[str, Any]]:
 
 def _tables(path: Path) -> Mapping[str, Any]:
     try:
-        with path.open() as file:
+        with path.open(encoding="utf-8") as file:
             text = file.read(MAX_LENGTH + 1)
         if len(text) > MAX_LENGTH:
             raise UsageError(f"{path}: the file has more than {MAX_LENGTH:,} characters")

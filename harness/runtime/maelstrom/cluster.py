@@ -225,7 +225,7 @@ class Processes:
             initializing.cancel()
             await asyncio.wait([initializing])
             if program.error:
-                with (member.home / "log.txt").open("a") as log:
+                with (member.home / "log.txt").open("a", encoding="utf-8") as log:
                     log.write(f"\n{program.error}\n")
             member.program = None
             member.waiting.clear()

@@ -436,5 +436,5 @@ class SimHost:
         seconds, rest = divmod(EPOCH_NS + self._queue.now_ns, 1_000_000_000)
         clock = seconds % 86_400
         stamp = f"{clock // 3600:02}:{clock // 60 % 60:02}:{clock % 60:02}.{rest // 1_000_000:03}"
-        with (self.home / "log.txt").open("a") as file:
+        with (self.home / "log.txt").open("a", encoding="utf-8") as file:
             file.write(f"{stamp} {words}\n")

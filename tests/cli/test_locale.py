@@ -1,0 +1,106 @@
+"""Tests the commands in locales whose encoding is not UTF-8."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.cli.commands import ROOT, command, environment, need
+
+ASCII = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+SIMULATED = """
+# Café ✓
+[target]
+nodes = 3
+[run]
+runtime = "sim"
+time-limit = "0.5s"
+nemesis = "none"
+seed = 1
+out = "läufe-日本"
+"""
+OWN_SERVER = """
+[target]
+name = "bücher-日本"
+server = "python3 störe.py --me {address}:8000 --nodes {nodes:8000}"
+nodes = 3
+[client]
+file = "clïent.py"
+[run]
+nemesis = "kill:all"
+time-limit = "10s"
+seed = 1
+[suite]
+seeds = 1
+"""
+
+
+@pytest.fixture(scope="module")
+def latin_1(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("locales")
+    build = ["localedef", "-f", "ISO-8859-1", "-i", "de_DE", str(folder / "latin")]
+    if not shutil.which("localedef") or subprocess.run(build, check=False).returncode:
+        pytest.skip("needs localedef and Debian's package locales")
+    return {"LOCPATH": str(folder), "LC_ALL": "latin"}
+
+
+def in_locale(variables, argv, folder):
+    env = environment() | variables
+    return subprocess.run(argv, cwd=folder, env=env, capture_output=True, check=False)
+
+
+def test_a_file_with_accents_works_in_an_ascii_locale(tmp_path):
+    (tmp_path / "harness.toml").write_text(SIMULATED, "utf-8")
+    done = in_locale(ASCII, command("run"), tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert (tmp_path / "läufe-日本/latest/report.html").is_file()
+    assert done.stdout.isascii() and b"ok PASSED" in done.stdout
+
+
+def test_the_library_reads_the_file_as_utf_8(tmp_path):
+    (tmp_path / "harness.toml").write_text(SIMULATED, "utf-8")
+    script = (
+        "from harness.runs.plan.config import default_file, read_run\n"
+        "print(ascii(read_run(default_file())['out']))"
+    )
+    done = in_locale(ASCII, [sys.executable, "-c", script], tmp_path)
+    assert done.stdout.decode().strip() == ascii("läufe-日本"), done.stderr
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+@pytest.mark.parametrize("kind", ["ascii", "latin-1", "latin-1 with PYTHONUTF8"])
+def test_all_commands_work_with_accents_in_names(kind, tmp_path, request):
+    need("netns")
+    variables = ASCII if kind == "ascii" else request.getfixturevalue("latin_1")
+    variables = variables | ({"PYTHONUTF8": "1"} if "UTF8" in kind else {})
+    folder = tmp_path / "café"
+    folder.mkdir()
+    shutil.copy(ROOT / "examples/store/store.py", folder / "störe.py")
+    shutil.copy(ROOT / "examples/store/client.py", folder / "clïent.py")
+    (folder / "harness.toml").write_text(OWN_SERVER, "utf-8")
+    steps = {
+        "run": 1,
+        "check runs/latest": 1,
+        "report runs/latest": 0,
+        "suite": 1,
+        "report runs": 0,
+    }
+    for step, code in steps.items():
+        done = in_locale(variables, command(*step.split()), folder)
+        assert (done.returncode, done.stderr) == (code, b""), done.stdout
+    assert "bücher-日本" in (folder / "runs/index.html").read_text("utf-8")
+
+
+@pytest.mark.soak
+def test_a_folder_with_a_latin_1_name_keeps_its_meaning(tmp_path, latin_1):
+    folder = tmp_path / os.fsdecode(b"caf\xe9")
+    folder.mkdir()
+    (folder / "harness.toml").write_text(SIMULATED.replace("-日本", ""), "utf-8")
+    done = in_locale(latin_1, command("run"), folder)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert (folder / os.fsdecode(b"l\xe4ufe/latest/report.html")).is_file()
