@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import suppress
 from typing import NamedTuple, Protocol, runtime_checkable
+
+from harness.core.errors import HarnessError
 
 
 class LostFiles(NamedTuple):
@@ -51,3 +55,15 @@ def tracker_of(cluster: object) -> TracksFiles | None:
     """The disks of a cluster, if they track files."""
     disks = getattr(cluster, "disks", None)
     return disks if isinstance(disks, TracksFiles) else None
+
+
+async def has_unused_disks(cluster: object, nodes: Iterable[str]) -> bool:
+    """Whether it is proven that none of these servers has written to its data folder."""
+    disks = tracker_of(cluster)
+    if disks is None:
+        return False
+    used = []
+    for node in nodes:
+        with suppress(HarnessError):  # A container may have no data folder.
+            used.append((await disks.last_loss(node)).was_used)
+    return bool(used) and not any(used)

@@ -174,6 +174,7 @@ class RunRecord:
         secrets: the secrets of the set-up that the logs or the history repeat.
         repeats: what later runs have shown about the violation.
         crash: the crashes that the violation needs, if a search of crash states has found it.
+        unused_disks: whether no tested service has written to its data folder. It is not stored.
         read_logs: reads as much of each log as a report can hold, around a run time.
     """
 
@@ -208,6 +209,7 @@ class RunRecord:
     secrets: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
     repeats: Repeats = field(default_factory=Repeats, kw_only=True)
     crash: CrashFinding | None = field(default=None, kw_only=True, repr=False)
+    unused_disks: bool = field(default=False, kw_only=True, compare=False, repr=False)
     read_logs: LogReader | None = field(default=None, kw_only=True, compare=False, repr=False)
 
     @property

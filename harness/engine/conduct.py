@@ -26,7 +26,7 @@ from harness.core.events import Subscriber
 from harness.core.fault_names import parse_fault
 from harness.core.operations import Operation, function
 from harness.core.plan import Plan
-from harness.core.power import tracker_of
+from harness.core.power import has_unused_disks, tracker_of
 from harness.core.protocols import (
     ChecksClient,
     Client,
@@ -40,6 +40,7 @@ from harness.core.protocols import (
 )
 from harness.core.reference_counts import NO_SAMPLES
 from harness.core.run import RunRecord
+from harness.core.services import tested_disks
 from harness.core.simulation import OwnsEventLoop, ReportsExits
 from harness.core.tasks import shielded, task_group
 from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
@@ -202,6 +203,7 @@ class Recording:
         crashes: the result of the check for servers that exit. None if none has exited.
         outages: the result of the check for outages. None in a simulation.
         rehearsal: the calls of the :class:`SingleClient`.
+        unused_disks: whether no tested service has written to its data folder.
     """
 
     origin_ns: int | None = None
@@ -213,6 +215,7 @@ class Recording:
     crashes: CheckResult | None = None
     outages: CheckResult | None = None
     rehearsal: Sequence[Sequence[Operation]] = ()
+    unused_disks: bool = field(default=False, kw_only=True)
 
     @property
     def results(self) -> list[CheckResult]:
@@ -289,6 +292,8 @@ async def conduct(
             finally:
                 journal.abandon("the run ended before the answer")
             journal.phase("recovery")
+            tested = tested_disks(plan.spec.services)
+            recording.unused_disks = await has_unused_disks(cluster, tested)
             if processes is not None:
                 await processes.settle()
             if style.checks_service:

@@ -9,6 +9,7 @@ from harness.core.verdict import CRASHES, REMARK
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
+from harness.runs.series.job import SuiteJob
 from tests.cli.commands import need
 from tests.custom import fragile_services
 
@@ -32,3 +33,21 @@ def test_only_used_links_and_disks_get_a_turn_and_workers_are_restarted(tmp_path
     hit = {f"{fault.kind}@{fault.resolved[AIM]}" for fault in record.faults}
     assert hit == {"kill@worker2", "partition@db/api", "partition@db/worker", "power@db"}
     assert REMARK in next(one for one in record.results if one.checker == CRASHES).figures
+    assert not record.unused_disks
+
+
+@pytest.mark.soak
+def test_a_run_proves_that_no_service_uses_its_disk(tmp_path):
+    need("netns")
+    (tmp_path / "outside").mkdir()
+    program = f"{sys.executable} -S {fragile_services.__file__}"
+    options = {
+        "server": f"[services.db] {program} db {tmp_path}/outside "
+        f"[services.api,after=db] {program} api {{db:9000}}",
+        "client": fragile_services.__file__,
+        "nemesis": "power@each",
+        "entry": "api",
+    }
+    spec = spec_from({"runtime": "netns", "workload": "set", "time_limit": 4} | options)
+    run = SuiteJob(tmp_path)(spec)
+    assert (run.word, run.faults, run.diskless) == ("inadequate", (), True)

@@ -7,9 +7,7 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from harness.core.aims import EACH
 from harness.core.causes import NEVER_SYNCS, NOT_ON_DISK
-from harness.core.fault_names import parse_fault
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.payloads import SMALL
 from harness.core.plan import FLAGS, RunSpec
@@ -126,13 +124,18 @@ class Lessons:
 
     def _learn_disk(self, run: RunSummary) -> None:
         spec = run.spec
-        # A server that gets {data} may write later, for example at its first snapshot.
-        if run.diskless and spec.server and "{data}" not in spec.server and not self._is_diskless:
-            self._is_diskless = True
-            self.hints.insert(0, "power, crash, disk: let the server keep its files in {data}")
-        first = parse_fault(next(iter(spec.asked_nemeses), ""))
-        if run.exit_code is ExitCode.INADEQUATE and first.aim == EACH and not run.faults:
-            self._is_diskless |= first.family in _ON_FILES  # No service writes files.
+        if not run.diskless or self._is_diskless:
+            return
+        if spec.services and spec.compose:
+            advice = "no service wrote to its volumes. Name its data folder with --data"
+        elif spec.services:
+            advice = "no service wrote to {data}. Let the services keep their files there"
+        elif spec.server and "{data}" not in spec.server:
+            advice = "let the server keep its files in {data}"
+        else:
+            return  # A server that gets {data} may write later, for example at its first snapshot.
+        self._is_diskless = True
+        self.hints.insert(0, f"power, crash, disk: {advice}")
 
     def _learn_pace(self, run: RunSummary) -> None:
         spec, is_inconclusive = run.spec, run.exit_code is ExitCode.INADEQUATE

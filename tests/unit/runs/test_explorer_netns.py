@@ -1,5 +1,6 @@
 """Tests which runs a suite chooses, and what it makes of their results."""
 
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 from unittest.mock import Mock
@@ -180,7 +181,7 @@ def suite(client, monkeypatch, capsys):
     now = [0.0]
     monkeypatch.setattr("time.time", lambda: now[0])
 
-    def run(outcome, *more, diskless=False):
+    def run(outcome, *more, diskless=False, budget_s=600):
         specs, began = [], now[0]
 
         def job(_, spec):
@@ -190,7 +191,9 @@ def suite(client, monkeypatch, capsys):
             word = RunOutcome.of(code).word
             ran: Any = {"operations": 9, "faults": ("kill",)} if code in (0, 1, 4) else {}
             failed: Any = {"kind": word, "symptom": "harm" * (code == 1)} if code else {}
-            ran["diskless"] = diskless and "power:all" in spec.nemeses
+            ran["diskless"] = diskless and "power:all" in ",".join(spec.nemeses)
+            if code == 4 and spec.services:
+                ran["faults"] = ()
             wall_s = spec.time_limit_s + 20
             return RunSummary(spec, word, code, "Why.", wall_s=wall_s, **ran, **failed)
 
@@ -198,14 +201,14 @@ def suite(client, monkeypatch, capsys):
         code = main(
             [
                 "suite",
-                "--budget=10m",
+                f"--budget={budget_s}",
                 "--jobs=1",
                 f"--server={CLUSTER}",
                 f"--client={client()}",
                 *more,
             ]
         )
-        assert now[0] - began <= 600
+        assert now[0] - began <= budget_s
         return code, specs, capsys.readouterr().out
 
     return run
@@ -236,6 +239,30 @@ def test_disk_faults_are_left_out_if_the_server_has_no_data_folder(suite, folder
     assert code == 0 and "(new" not in text
     assert any("disk:lost-sync" in spec.nemeses for spec in specs) == bool(folder)
     assert ("inconclusive" in text) == bool(folder) != ("keep its files in {data}" in text)
+
+
+@pytest.mark.parametrize("is_proven", [False, True])
+def test_an_inconclusive_run_does_not_prove_that_disks_are_unused(client, is_proven):
+    server = "[services.db] sh {data} [services.api] sh {db:9000}"
+    explorer = Explorer(spec_from({"server": server, "client": client(), "entry": "api"}), 600)
+    spec = replace(explorer.first.spec, nemeses=("power:all@each",), from_all=())
+    run = RunSummary(spec, "inadequate", ExitCode.INADEQUATE, "", operations=9, diskless=is_proven)
+    assert explorer.counts(run) != is_proven
+    assert any(hint.startswith("power, crash, disk: ") for hint in explorer.hints) == is_proven
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("is_proven", [False, True])
+def test_services_lose_their_disk_faults_only_if_their_disks_are_unused(suite, is_proven):
+    services = "--server=[services.db] sh {data} [services.api] sh {db:9000}"
+
+    def outcome(spec):
+        return 4 * ("power:all@each" in spec.nemeses)
+
+    _, specs, text = suite(outcome, services, "--entry=api", diskless=is_proven, budget_s=1200)
+    assert any("power:all@each" in spec.nemeses for spec in specs)
+    assert any("crash@each" in spec.nemeses for spec in specs) != is_proven
+    assert ("power, crash, disk: no service wrote to {data}" in text) == is_proven
 
 
 def test_an_interrupted_suite_does_not_blame_the_budget(suite):
