@@ -234,7 +234,8 @@ def _details(failure: Failure, suite: Suite, out: Path, width: int = 0) -> Itera
         yield from _wrapped(f"  {name:<8} {text}", width, 11) if text else ()
     rows = [("bisect", bisect_command(failure, out))]
     for name, example in examples(failure)[: 1 if width else None]:  # A screen has few lines.
-        report = example.folder and path_words(out / example.folder / "report.html")
+        page = out / example.folder / "report.html"
+        report = path_words(page) if example.folder and page.is_file() else ""
         rows += [(name, repeat_command(example, out)), ("report", report)]
     if failure.first.folder and (issue := out / failure.first.folder / ISSUE_FILE).is_file():
         rows.append(("to file", path_words(issue)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import re
 from collections.abc import Iterable
 
@@ -31,6 +32,26 @@ class EnvironmentFailure(HarnessError):
     """This machine lacks something, or the system under test did not start."""
 
     exit_code = ExitCode.ENVIRONMENT
+
+
+class DiskFull(EnvironmentFailure):
+    """The harness cannot write its own files, because the disk or the user's quota is full."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__(path, reason)
+        self.path = path
+        self.reason = reason
+
+    def __str__(self) -> str:
+        advice = "Free some space, or pass another folder with --out."
+        return f"Cannot write to {self.path}: {self.reason}. {advice}"
+
+
+def is_full_disk(error: BaseException) -> bool:
+    """Whether an error means that the disk or the user's quota is full."""
+    if isinstance(error, OSError):
+        return error.errno in (errno.ENOSPC, errno.EDQUOT)
+    return isinstance(error, DiskFull)
 
 
 class NodeFailure(EnvironmentFailure):

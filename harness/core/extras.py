@@ -17,6 +17,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from harness.core.errors import DiskFull, is_full_disk
 from harness.core.memory import resident
 from harness.core.protocols import Limits
 from harness.core.values import Value
@@ -39,6 +40,9 @@ POLL_S = 0.05
 
 NOT_SHOWN = "not_shown"
 """The key in a result's figures, and in JSON, for the sentences about missing extras."""
+
+FULL_DISK = "full disk"
+"""The key in :attr:`Extras.missing` of the one sentence about a full disk."""
 
 STRICT = "HARNESS_TRACEBACK"
 """If this environment variable is 1, an exception in an extra is raised."""
@@ -77,7 +81,11 @@ class Extras:
             why = f"it reached its limit of {watch.exceeded}"
         except MemoryError:
             why = "there was not enough memory"
-        except OSError as error:
+        except (OSError, DiskFull) as error:
+            if is_full_disk(error):
+                words = f"The {name} is missing, because the disk is full ({error})."
+                self.missing.setdefault(FULL_DISK, words)
+                return otherwise
             why = f"of an error of this machine ({error})"
         except Exception as error:
             if is_strict():

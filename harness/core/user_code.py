@@ -8,6 +8,7 @@ import inspect
 import sys
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
@@ -236,7 +237,8 @@ def save_details(error: Exception, folder: Path) -> None:
             "" if isinstance(error, HarnessError) else "".join(traceback.format_exception(error))
         )
     if details:
-        (folder / TRACEBACK).write_text(details.rstrip() + "\n", "utf-8", "replace")
+        with suppress(OSError):  # The verdict names the error too.
+            (folder / TRACEBACK).write_text(details.rstrip() + "\n", "utf-8", "replace")
 
 
 def returned(result: T, wanted: type, method: Callable[..., object]) -> T:

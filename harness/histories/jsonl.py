@@ -69,8 +69,14 @@ class HistoryWriter:
     def __init__(self, path: Path, header: Header, *, held: bool = False) -> None:
         self._encoder = msgspec.json.Encoder()
         self._open: dict[int, Line] = {}
-        self._file: BinaryIO = path.open("wb", buffering=BUFFER_BYTES if held else 0)
+        self._file: BinaryIO = path.open("wb", buffering=BUFFER_BYTES)
+        self._held = held
         self._file.write(self._encoder.encode(header) + b"\n")
+        try:
+            self.flush()
+        except OSError:
+            self.close()
+            raise
 
     def write(self, event: Event) -> None:
         """Appends one event.
@@ -103,6 +109,12 @@ class HistoryWriter:
             plain = msgspec.structs.replace(line, key=thaw(line.key), value=thaw(line.value))
             text = self._encoder.encode(plain)
         self._file.write(text + b"\n")
+        if not self._held:
+            self.flush()
+
+    def flush(self) -> None:
+        """Writes the buffered lines. Unlike a raw write, it fails if only a part of them fits."""
+        self._file.flush()
 
     def close(self) -> None:
         """Closes the file. It may be called several times."""

@@ -47,6 +47,7 @@ from harness.runs.homes import tidy_homes
 from harness.runs.interruptible import Interruptible
 from harness.runs.judge.cause import with_cause
 from harness.runs.judge.descriptions import described
+from harness.runs.judge.full_disk import keep_sound, with_full_disk
 from harness.runs.judge.live_check import InlineLiveChecker, live_checker
 from harness.runs.judge.run_checks import run_checks
 from harness.runs.judge.verdict import ending, with_doubt
@@ -110,25 +111,28 @@ def run_quietly(
     Raises:
         UsageError: the nodes are on other machines, and the user does not allow the run.
         KeyboardInterrupt: ``stop`` was set.
+        DiskFull: the run cannot be stored, and has found no violation.
     """
     confirm_run(run)
     plan = run.plan
     folder = RunFolder.create(out, plan.spec)
     define_functions(run.workload)  # Another run may have used the same names since.
-    folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
     setup = SetupRecorder(plan, folder.path, simulated=run.simulated)
     with reporting_full_disk(folder.path), closing(folder):
+        folder.save_plan(plan, WorkloadTraits.of(run.workload).defines)
         observer(RunStarted(plan, folder.path))
         if plan.runtime == VM:
             from harness.runs.vm.host import conduct_in_vm  # Other runs start sooner without it.
 
             conducted = conduct_in_vm(run, folder, observer, stop)
         else:
+            folder.reserve_space()
             with Alarm() as alarm:
                 conducted = (_search if plan.searches_crashes else _conduct)(
                     run, folder, setup, observer, Interruptible(alarm, stop)
                 )
-                save_rehearsal(folder.path, conducted.rehearsal)
+                with folder.until_full():
+                    save_rehearsal(folder.path, conducted.rehearsal)
                 folder.finish(conducted.duration_ns)
                 tidy_homes(folder.nodes)
         limits = Limits()
@@ -137,13 +141,15 @@ def run_quietly(
         elif stop is not None and stop.is_set():
             raise KeyboardInterrupt
         names = [name for name in run.checkers if checkers is None or name in checkers]
+        names = keep_sound(folder, conducted, names)
         application = WorkloadTraits.of(run.workload).application
         record = _judge(names, folder, conducted, observer, application, limits)
-        save_judgement(folder.path, record.ending, record.results, record.digest)
+        folder.save_judgement(record.ending, record.results, record.digest)
     with_setup = partial(setup.added_to, record)
-    return record.extras.attempt(
+    record = record.extras.attempt(
         "record of the set-up", with_setup, record, budgeted=not run.simulated
     )
+    return with_full_disk(record, folder.full)
 
 
 def run_blocking(run: PreparedRun, out: Path, *, plays_scripts: bool = True) -> RunRecord:
@@ -272,7 +278,7 @@ def _judge(
     def store(result: CheckResult) -> None:
         unexplained[result.checker] = result
         known = [*results, result, *done.results]
-        save_judgement(folder.path, ending(record, known, done.error), known)
+        folder.save_judgement(ending(record, known, done.error), known)
 
     def keep(result: CheckResult) -> None:
         # A check that fails in its explanation has still proven the violation.
@@ -304,4 +310,5 @@ def _judge(
         ending=ending(record, results, done.error),
         digest=digest(folder.path),
         interrupted=done.interrupted,
+        unused_disks=done.unused_disks,
     )

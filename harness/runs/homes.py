@@ -17,11 +17,10 @@ def tidy_homes(nodes: Path) -> None:
     """Keeps the logs and traces of each node. Lists and removes all other files."""
     for home in sorted(nodes.iterdir()):
         on_disk = home / LISTING
-        listing = on_disk.read_text().splitlines() if on_disk.is_file() else []
+        listing = on_disk.read_text("utf-8", "replace").splitlines() if on_disk.is_file() else []
         for path in sorted(home.rglob("*")):
             if path.is_file() and path not in (on_disk, home / LOG_TIMES):
                 listing.append(f"{path.stat().st_size:>12}  {path.relative_to(home)}")
-        (home / "files.txt").write_text("\n".join(listing) + "\n")
         for path in home.iterdir():
             if path.name in (*KEEP, LOG_TIMES, "files.txt"):
                 continue
@@ -30,3 +29,5 @@ def tidy_homes(nodes: Path) -> None:
                     shutil.rmtree(path)
                 else:
                     path.unlink()
+        with suppress(OSError):  # A full disk must not keep the other homes from being emptied.
+            (home / "files.txt").write_text("\n".join(listing) + "\n", "utf-8", "surrogateescape")

@@ -109,22 +109,23 @@ def failures(
             kind=first.signs.kind,
             shape=max(shapes, key=shapes.__getitem__, default=""),
             seen=tuple(place for place, it in enumerate(combinations) if it in numbers),
-            share=Share(len(runs), _such_runs(numbers, combinations)),
+            share=Share(len(runs), _such_runs(first.signs.word, numbers, combinations)),
             origin=began,
             first=first.example,
             quickest=min(runs, key=lambda it: (not it.shape, it.found_s)).example,
         )
 
 
-def _such_runs(failed: set[int], combinations: Mapping[int, Combination]) -> int:
+def _such_runs(word: str, failed: set[int], combinations: Mapping[int, Combination]) -> int:
     """The runs of the combinations that failed.
 
     A combination that the suite chose often has only its failed run. So those with the same faults
-    count too, or a rare failure would seem certain.
+    count too, or a rare failure would seem certain. A run without a verdict does not show that a
+    violation is absent.
     """
     faults = {combinations[it].spec.asked_nemeses for it in failed}
     return sum(
-        it.done
+        it.conclusive if word == "invalid" else it.done
         for number, it in combinations.items()
         if number in failed or (not it.planned and it.spec.asked_nemeses in faults)
     )

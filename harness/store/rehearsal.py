@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.core.files import replace_file
 from harness.core.operations import Operation
 from harness.store.codec import parse, to_json
 from harness.store.layout import REHEARSAL
@@ -19,7 +20,7 @@ class _Stored:
 def save_rehearsal(folder: Path, keys: Sequence[Sequence[Operation]]) -> None:
     """Stores the calls, if there are any."""
     if keys:
-        (folder / REHEARSAL).write_bytes(to_json(_Stored(keys), format=REHEARSAL))
+        replace_file(folder / REHEARSAL, to_json(_Stored(keys), format=REHEARSAL))
 
 
 def load_rehearsal(folder: Path) -> Sequence[Sequence[Operation]]:

@@ -5,10 +5,14 @@ only one row. So a suite that was killed can continue with the runs that have no
 
 CI systems cache the file, so it has no secrets. Options with secrets are in the private files
 ``secret-options/*.json``, which only ``--resume`` needs.
+
+If the disk fills during a suite, the results first use some reserved space, and then continue in
+memory. So the summary of the suite is complete, and ``--resume`` repeats what the file lacks.
 """
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import io
 import os
@@ -17,20 +21,24 @@ import sqlite3
 import tarfile
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import wraps
 from pathlib import Path
+from typing import Concatenate, ParamSpec, TypeVar
 
-from harness.core.errors import EnvironmentFailure, FormatError, UsageError
+from harness.core.errors import DiskFull, EnvironmentFailure, FormatError, UsageError
 from harness.core.files import PRIVATE, replace_file
+from harness.core.outcome import RunOutcome
 from harness.core.plan import RunSpec
 from harness.core.settings import HIDDEN
 from harness.core.stored_formats import STORED
 from harness.privacy.public import has_secret, public, public_spec, redactor_for
 from harness.store.codec import to_json
 from harness.store.failures import FINDINGS, RUNS, failures, has_old_secrets, spec_of, tested_of
+from harness.store.full_disk import reporting_full_disk, reserve
 from harness.suites.campaign import Combination, Covered, Example, RunSummary, Share, Suite
 from harness.suites.novelty import Tested
 
@@ -83,6 +91,40 @@ Column and field have the same name.
 AGAIN = 20
 """A suite lists at most this many runs that were repeated after a problem of the host."""
 
+_NO_SPACE = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE, sqlite3.SQLITE_IOERR_WRITE)
+"""SQLite reports a full quota only as a failed write."""
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+
+@contextmanager
+def _reporting_full_database(path: Path) -> Iterator[None]:
+    try:
+        with reporting_full_disk(path):
+            yield
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorcode not in _NO_SPACE:
+            raise
+        raise DiskFull(str(path), os.strerror(errno.ENOSPC)) from error
+
+
+def _transaction(
+    change: Callable[Concatenate[Results, Arguments], Result],
+) -> Callable[Concatenate[Results, Arguments], Result]:
+    """Makes a method one transaction, which is repeated if the disk is full."""
+
+    @wraps(change)
+    def commit(results: Results, /, *given: Arguments.args, **named: Arguments.kwargs) -> Result:
+        while True:
+            try:
+                with _reporting_full_database(results._out / FILE), results._db:
+                    return change(results, *given, **named)
+            except DiskFull as error:
+                results._make_room(error)
+
+    return commit
+
 
 class Results:
     """The results of all suites in a folder of runs.
@@ -92,6 +134,9 @@ class Results:
 
     Without ``make`` the results can only be read. A file of an older version stays as it is,
     because only a copy in memory is converted.
+
+    Attributes:
+        full_disk: the path that could not be written because the disk was full. Else empty.
 
     Raises:
         UsageError: there are no results, and ``make`` is not set.
@@ -104,45 +149,66 @@ class Results:
         if not make and not path.is_file():
             raise UsageError(f"{out}: no suite was run there (it has no {FILE})")
         self._out = out
-        with ExitStack() as opened:
+        self.full_disk = ""
+        self._is_in_memory = False
+        with ExitStack() as self._opened:
+            self._reserved = self._opened.enter_context(ExitStack())
             try:
-                if make:
-                    out.mkdir(parents=True, exist_ok=True)
-                    # The system releases the lock when this process ends, in whatever way.
-                    lock = os.open(out / LOCK, os.O_WRONLY | os.O_CREAT, 0o666)
-                    opened.callback(os.close, lock)
-                    _take(lock)
-                # Readers may write as well, because the last process that closes the file removes
-                # the files that SQLite keeps beside it.
-                uri = f"{path.absolute().as_uri()}?mode={'rwc' if make else 'rw'}"
-                self._db = opened.enter_context(closing(sqlite3.connect(uri, uri=True)))
-                empty = self._db.execute("select 1 from sqlite_master").fetchone() is None
-                if empty and not make:
-                    raise UsageError(f"{out}: no suite was run there yet")
-                (version,) = self._db.execute("pragma user_version").fetchone()
-                # Files of harness 0.1 have no number, which SQLite reports as 0.
-                version = version or (STORED[FILE].version if empty else 1)
-                STORED[FILE].check(version, str(path))
-                if make:
-                    # Readers do not wait for the writer, and a run does not wait for the disk.
-                    self._db.execute("pragma journal_mode=wal")
-                    self._db.execute("pragma synchronous=normal")
-                    _convert(self._db, version)
-                    if has_old_secrets(self._db):
-                        for file in out.glob(f"{FILE}*"):
-                            file.chmod(PRIVATE)
-                elif version < STORED[FILE].version:
-                    copy = opened.enter_context(closing(sqlite3.connect(":memory:")))
-                    self._db.backup(copy)
-                    _convert(copy, version)
-                    self._db = copy
+                with _reporting_full_database(path):
+                    self._open(path, make=make)
             except BlockingIOError:
                 raise EnvironmentFailure(f"{out}: another suite is running there") from None
             except FormatError as error:
                 raise EnvironmentFailure(str(error)) from None
             except (sqlite3.Error, OSError) as error:
                 raise EnvironmentFailure(f"{path}: {error}") from error
-            self._opened = opened.pop_all()
+            self._opened = self._opened.pop_all()
+
+    def _open(self, path: Path, *, make: bool) -> None:
+        if make:
+            self._out.mkdir(parents=True, exist_ok=True)
+            # The system releases the lock when this process ends, in whatever way.
+            lock = os.open(self._out / LOCK, os.O_WRONLY | os.O_CREAT, 0o666)
+            self._opened.callback(os.close, lock)
+            _take(lock)
+        # Readers may write as well, because the last process that closes the file removes the
+        # files that SQLite keeps beside it.
+        uri = f"{path.absolute().as_uri()}?mode={'rwc' if make else 'rw'}"
+        self._db = self._opened.enter_context(closing(sqlite3.connect(uri, uri=True)))
+        empty = self._db.execute("select 1 from sqlite_master").fetchone() is None
+        if empty and not make:
+            raise UsageError(f"{self._out}: no suite was run there yet")
+        (version,) = self._db.execute("pragma user_version").fetchone()
+        # Files of harness 0.1 have no number, which SQLite reports as 0.
+        version = version or (STORED[FILE].version if empty else 1)
+        STORED[FILE].check(version, str(path))
+        if make:
+            # Readers do not wait for the writer, and a run does not wait for the disk.
+            self._db.execute("pragma journal_mode=wal")
+            self._db.execute("pragma synchronous=normal")
+            _convert(self._db, version)
+            if has_old_secrets(self._db):
+                for file in self._out.glob(f"{FILE}*"):
+                    file.chmod(PRIVATE)
+            self._reserved.enter_context(reserve(self._out))
+        elif version < STORED[FILE].version:
+            self._continue_in_memory()
+            _convert(self._db, version)
+
+    def _continue_in_memory(self) -> None:
+        copy = self._opened.enter_context(closing(sqlite3.connect(":memory:")))
+        self._db.backup(copy)
+        self._db = copy
+        self._is_in_memory = True
+
+    def _make_room(self, error: DiskFull) -> None:
+        """Frees the reserved space the first time, and leaves the disk the second time."""
+        if self._is_in_memory:
+            raise error
+        if self.full_disk:
+            self._continue_in_memory()
+        self._reserved.close()
+        self.full_disk = error.path
 
     def close(self) -> None:
         """Closes the file and releases the lock. It may be called several times."""
@@ -159,10 +225,13 @@ class Results:
         """Stores a new suite and returns its number.
 
         ``explores`` has the user's options if the suite chooses its combinations while it runs.
+
+        Raises:
+            DiskFull: the suite cannot be stored, so it could not be resumed.
         """
         shown = explores and public_spec(explores)
         texts = (to_json(part).decode() if part else "" for part in (tested, shown))
-        with self._db:
+        with _reporting_full_database(self._out / FILE), self._db:
             number = self._db.execute(
                 "insert into suites (began, seed, seeds, tested, explores) values (?, ?, ?, ?, ?)",
                 (_now(), seed, seeds, *texts),
@@ -170,12 +239,16 @@ class Results:
             assert number is not None
             if explores:
                 self._keep_secrets(f"suite-{number}", explores)
-            for it in combinations:
-                self.add_combination(number, it)
+            for combination in combinations:
+                self._insert_combination(number, combination)
         return number
 
+    @_transaction
     def add_combination(self, suite: int, it: Combination) -> int:
-        """Adds a combination and returns its number. It is committed with the next run."""
+        """Adds a combination and returns its number."""
+        return self._insert_combination(suite, it)
+
+    def _insert_combination(self, suite: int, it: Combination) -> int:
         query = "insert into combinations (suite, system, spec, options) values (?, ?, ?, ?)"
         options = redactor_for(it.spec).command(it.options)
         values = (suite, it.spec.target, to_json(public_spec(it.spec)).decode(), options)
@@ -187,7 +260,7 @@ class Results:
     def _keep_secrets(self, name: str, spec: RunSpec) -> None:
         path = self._out / SECRET_OPTIONS / f"{name}.json"
         path.unlink(missing_ok=True)  # The user may have removed only the database.
-        if has_secret(spec):
+        if has_secret(spec) and not self._is_in_memory:
             path.parent.mkdir(exist_ok=True)
             replace_file(path, to_json(spec), private=True)
 
@@ -198,7 +271,7 @@ class Results:
         path = self._out / SECRET_OPTIONS / f"{name}.json"
         if not path.exists():
             raise UsageError(f"{path} with the suite's secrets is missing. Start a new suite.")
-        return spec_of(path.read_text())
+        return spec_of(path.read_text("utf-8"))
 
     def explores(self, suite: int) -> RunSpec | None:
         """The user's options, if the suite chooses its own combinations."""
@@ -206,27 +279,35 @@ class Results:
         (text,) = self._db.execute(query, (suite,)).fetchone()
         return self._with_secrets(f"suite-{suite}", text) if text else None
 
+    @_transaction
     def set_hints(self, suite: int, hints: Sequence[str]) -> None:
         """Stores what such a suite cannot test."""
         text = "\n".join(" ".join(it.split()) for it in hints)
-        with self._db:
-            self._db.execute("update suites set hints = ? where number = ?", (text, suite))
+        self._db.execute("update suites set hints = ? where number = ?", (text, suite))
 
     def next_seed(self, suite: int) -> int:
         """The first seed after those of the runs that have ended."""
         query = f"select max(r.seed) + 1 {RUNS} where c.suite = ?"
         return self._db.execute(query, (suite,)).fetchone()[0] or self.seeds(suite).start
 
+    @_transaction
     def resume(self, suite: int, tested: Tested) -> None:
-        """Prepares a suite for more runs. If the code has changed, it now counts as unknown."""
-        with self._db:
-            query = "update suites set tested = '' where number = ? and tested != ?"
-            self._db.execute(query, (suite, to_json(tested).decode()))
+        """Prepares a suite for more runs. If the code has changed, it now counts as unknown.
 
+        Forgets the runs that could not run, so that they are repeated.
+        """
+        query = "update suites set tested = '' where number = ? and tested != ?"
+        self._db.execute(query, (suite, to_json(tested).decode()))
+        query = (
+            "delete from runs where word = ? and "
+            "combination in (select number from combinations where suite = ?)"
+        )
+        self._db.execute(query, (RunOutcome.COULD_NOT_RUN.word, suite))
+
+    @_transaction
     def end(self, suite: int) -> None:
         """Marks a suite as ended. It can still be resumed."""
-        with self._db:
-            self._db.execute("update suites set ended = ? where number = ?", (_now(), suite))
+        self._db.execute("update suites set ended = ? where number = ?", (_now(), suite))
 
     def last(self) -> int | None:
         """The number of the newest suite, or None if there is none."""
@@ -283,6 +364,7 @@ class Results:
         values = (suite, run.spec.target, run.kind, run.symptom, run.cause)
         return int(self._db.execute(query, values).fetchone()[0])
 
+    @_transaction
     def add(self, combination: int, tried: RunSummary, folder: Path | None = None) -> None:
         """Stores a run that ended. If the run is stored already, nothing changes."""
         row = {
@@ -299,10 +381,9 @@ class Results:
             redactor = redactor_for(tried.spec)
             row |= public({"sentence": tried.sentence, "before": tried.before}, redactor)
         names, values = ", ".join(row), ", ".join(f":{name}" for name in row)
-        with self._db:
-            query = f"insert or ignore into runs ({names}) values ({values})"
-            if self._db.execute(query, row).rowcount and (tried.points or tried.further):
-                self._add_details(combination, tried, str(row["folder"]))
+        query = f"insert or ignore into runs ({names}) values ({values})"
+        if self._db.execute(query, row).rowcount and (tried.points or tried.further):
+            self._add_details(combination, tried, str(row["folder"]))
 
     def _add_details(self, combination: int, run: RunSummary, folder: str) -> None:
         redactor = redactor_for(run.spec)
@@ -375,7 +456,7 @@ def _convert(db: sqlite3.Connection, version: int) -> None:
 def is_written(out: Path) -> bool:
     """Whether a process is writing results in the folder ``out`` now."""
     try:
-        with (out / LOCK).open() as file:
+        with (out / LOCK).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         return True
@@ -419,6 +500,15 @@ def unpack(packed: bytes, folder: Path) -> None:
     """
     half = folder.with_name(f".{folder.name}")
     shutil.rmtree(half, ignore_errors=True)
+    try:
+        _extract(packed, half)
+        shutil.rmtree(folder, ignore_errors=True)
+        half.rename(folder)
+    finally:
+        shutil.rmtree(half, ignore_errors=True)
+
+
+def _extract(packed: bytes, half: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(packed)) as file:
         # Before Python 3.11.4, ``extractall`` cannot keep the files inside the folder.
         for member in (it for it in file if it.isfile() or it.islnk()):
@@ -427,5 +517,3 @@ def unpack(packed: bytes, folder: Path) -> None:
             path.touch(PRIVATE if member.mode == PRIVATE else 0o666)
             with path.open("wb") as copy:
                 shutil.copyfileobj(file.extractfile(member) or io.BytesIO(), copy)
-    shutil.rmtree(folder, ignore_errors=True)
-    half.rename(folder)

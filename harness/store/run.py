@@ -9,14 +9,16 @@ the clock's origin and the start of each phase. It is replaced as a whole each t
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from math import inf
 from pathlib import Path
 from typing import Any, BinaryIO, TypeVar
 
 from harness.core.clock import HOST, here
-from harness.core.errors import EnvironmentFailure
+from harness.core.errors import DiskFull, EnvironmentFailure
 from harness.core.events import (
     FaultChanged,
     LoadBegan,
@@ -36,6 +38,7 @@ from harness.core.verdict import CheckResult
 from harness.histories.jsonl import Header, HistoryWriter
 from harness.privacy.public import has_secret
 from harness.store.codec import to_json
+from harness.store.full_disk import reporting_full_disk, reserve
 from harness.store.layout import (
     FAULTS,
     HISTORY,
@@ -57,7 +60,14 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class RunFolder:
-    """The folder of a run that is in progress. It subscribes to the run's events."""
+    """The folder of a run that is in progress. It subscribes to the run's events.
+
+    When the disk is full, the folder takes no more events, so that its files have no gaps.
+
+    Attributes:
+        full: the first error that a full disk has caused.
+        had_room_ns: the last run time at which the disk is known to have had free space.
+    """
 
     path: Path
     meta: Meta
@@ -65,6 +75,9 @@ class RunFolder:
     _faults: BinaryIO | None = None
     _samples: BinaryIO | None = None
     _statements: BinaryIO | None = field(default=None, kw_only=True)
+    full: DiskFull | None = field(default=None, kw_only=True)
+    had_room_ns: float = field(default=-inf, kw_only=True)
+    _reserved: ExitStack = field(default_factory=ExitStack, kw_only=True)
     _nodes: tuple[str, ...] = field(default=())
     _created_ns: int = field(default_factory=lambda: here().monotonic_ns())
 
@@ -78,11 +91,13 @@ class RunFolder:
         started = now or datetime.now(UTC)
         stamp = started.strftime("%Y%m%dT%H%M%SZ")
         try:
-            path = _create_unique(out / spec.name, f"{stamp}-{spec.seed}")
-            (path / NODES).mkdir()
-            point_to_latest(out, path)
-            folder = cls(path, Meta(STORED[META].version, started.isoformat(timespec="seconds")))
-            folder._update()
+            with reporting_full_disk(out):
+                path = _create_unique(out / spec.name, f"{stamp}-{spec.seed}")
+                (path / NODES).mkdir()
+                point_to_latest(out, path)
+                meta = Meta(STORED[META].version, started.isoformat(timespec="seconds"))
+                folder = cls(path, meta)
+                folder._update()
         except OSError as error:
             raise EnvironmentFailure(f"cannot create a run's folder in {out}: {error}") from error
         return folder
@@ -128,11 +143,39 @@ class RunFolder:
         # In simulation no other process reads the history meanwhile, and a run that a crash cut
         # off can be repeated exactly. So lines may be buffered there.
         self._history = HistoryWriter(self.path / HISTORY, header, held=clock is not HOST)
-        self._faults = _open_to_append(self.path / FAULTS)
-        self._samples = _open_to_append(self.path / SAMPLES)
+        self._faults = (self.path / FAULTS).open("ab")
+        self._samples = (self.path / SAMPLES).open("ab")
+
+    def reserve_space(self) -> None:
+        """Keeps some space for the buffered lines and the verdict, until :meth:`close`."""
+        self._reserved.enter_context(reserve(self.path))
+
+    @contextmanager
+    def until_full(self) -> Iterator[None]:
+        """If the disk is full, ends the block and sets :attr:`full`."""
+        try:
+            with reporting_full_disk(self.path):
+                yield
+        except DiskFull as error:
+            self.full = self.full or error
 
     def __call__(self, event: RunEvent) -> None:
-        """Records an event of the engine."""
+        """Records an event of the engine.
+
+        Raises:
+            DiskFull: the load or a call cannot begin. Other events never raise it, so that nothing
+                keeps the engine from undoing its faults.
+        """
+        if self.full is None:
+            try:
+                self._record(event)
+            except OSError:
+                with self.until_full():  # For each event, this context would be too slow.
+                    raise
+        if self.full is not None and isinstance(event, Invoke | LoadBegan):
+            raise self.full
+
+    def _record(self, event: RunEvent) -> None:
         if type(event) is Invoke or type(event) is Complete:
             self._opened(self._history).write(event)
             if type(event) is Complete and (sent := event.completion.transcript):
@@ -147,19 +190,26 @@ class RunFolder:
             case FaultChanged(_, record):
                 what = "began" if record.ended_ns is None else "ended"
                 line = to_json(FaultLine(what, record), format=FAULTS)
-                self._opened(self._faults).write(line)
+                _append(self._opened(self._faults), line)
             case NodesSampled(at_ns, statuses):
                 sample = SampleLine(at_ns, here().wall_ns(), statuses)
-                self._opened(self._samples).write(to_json(sample, format=SAMPLES))
+                _append(self._opened(self._samples), to_json(sample, format=SAMPLES))
             case PhaseBegan(at_ns, phase):
                 if self.meta.origin_monotonic_ns is None:
                     # Until run time zero is known, times count from the creation of the folder.
                     at_ns = here().monotonic_ns() - self._created_ns
                 self._update(phases=(*self.meta.phases, Phase(phase, at_ns)))
-            case Noted(_, words):
+                self._had_room(at_ns)
+            case Noted(at_ns, words):
                 self._update(notes=(*self.meta.notes, words))
+                self._had_room(at_ns)
             case ViolationNoticed(_, noticed):
                 self._update(noticed=noticed)
+
+    def _had_room(self, at_ns: int) -> None:
+        """A new meta.json proves that there was space. An append may fit into the last block."""
+        if self.meta.origin_monotonic_ns is not None:
+            self.had_room_ns = at_ns
 
     def _opened(self, file: T | None) -> T:
         if file is None:
@@ -168,14 +218,24 @@ class RunFolder:
 
     def finish(self, duration_ns: int) -> None:
         """Stores the duration and closes the ``.jsonl`` files, after the final reads."""
-        self._update(duration_ns=duration_ns)
+        with self.until_full():  # While the space is reserved, this shows if the servers had room.
+            self._update(duration_ns=duration_ns)
         self.close()
 
     def close(self) -> None:
         """Closes the ``.jsonl`` files. It may be called several times."""
+        self._reserved.close()
         for file in (self._history, self._faults, self._samples, self._statements):
             if file is not None:
-                file.close()
+                with self.until_full():
+                    file.close()
+
+    def save_judgement(
+        self, ending: Ending, results: Sequence[CheckResult], digest: str = ""
+    ) -> None:
+        """Writes verdict.json, unless the disk is full."""
+        with self.until_full():
+            save_judgement(self.path, ending, results, digest)
 
     def _update(self, **changes: Any) -> None:
         """Changes fields of meta.json."""
@@ -220,9 +280,7 @@ def point_to_latest(out: Path, path: Path) -> None:
     half.replace(out / "latest")
 
 
-def _open_to_append(path: Path) -> BinaryIO:
-    """Opens a file without a buffer, to append lines.
-
-    Each line is one ``write``, so that a crash can cut only the last line.
-    """
-    return path.open("ab", buffering=0)
+def _append(file: BinaryIO, line: bytes) -> None:
+    """Writes a line at once, so that a crash can cut only the last line."""
+    file.write(line)
+    file.flush()

@@ -67,9 +67,10 @@ class RunSummary:
         faults: the nemesis of each fault that took effect.
         operations: the number of successful operations.
         only_read: whether all of them were reads. Only suites determine it.
-        diskless: whether a power loss found all data folders unused. Only suites determine it.
+        diskless: whether the run has proven that all data folders are unused. Only suites do this.
         overloaded: whether the machine was so busy that the run may have suffered.
         cut: the phase in which the budget ended, if this has cost the run its verdict.
+        full_disk: the path that could not be written because the disk was full. Else empty.
         folder: the folder of the run, if it stays.
         output, json: what such a run would print, without and with ``--json``.
         points: the visits to fault points, by their kind and name. Only suites determine them.
@@ -102,11 +103,17 @@ class RunSummary:
     diskless: bool = field(default=False, kw_only=True)
     overloaded: bool = field(default=False, kw_only=True)
     cut: str = field(default="", kw_only=True)
+    full_disk: str = field(default="", kw_only=True)
     folder: Path | None = field(default=None, kw_only=True)
     output: str = field(default="", kw_only=True)
     json: str = field(default="", kw_only=True)
     points: Mapping[str, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
     further: Mapping[str, RunSummary] = field(default_factory=dict, kw_only=True)
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether a full disk has cost the run its verdict."""
+        return bool(self.full_disk) and self.exit_code is ExitCode.ENVIRONMENT
 
 
 @dataclass(frozen=True, slots=True)

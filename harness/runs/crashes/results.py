@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
@@ -22,7 +23,7 @@ from harness.runs.crashes.description import Outline
 from harness.runs.crashes.runner import Runner
 from harness.runs.crashes.search import Tally
 from harness.store.codec import to_json
-from harness.store.layout import LOG, NODES
+from harness.store.layout import LOG
 from harness.store.rehearsal import save_rehearsal
 from harness.store.run import RunFolder
 
@@ -51,16 +52,21 @@ def store(
         finding, path = tally.findings[cause], f"findings/{number}" if listed else ""
         sentence = finding.failure.reason if finding.failure else ""
         if path:
-            (folder.path / path / NODES).mkdir(parents=True)
-            with closing(RunFolder(folder.path / path, replace(folder.meta, phases=()))) as further:
+            further = RunFolder(folder.path / path, replace(folder.meta, phases=()))
+            with further.until_full(), closing(further):
+                further.nodes.mkdir(parents=True)
                 further.save_plan(runner.run.plan, folder.meta.functions)
                 _write(runner, finding, further, recorded := Recording())
                 save_rehearsal(further.path, recorded.rehearsal)
                 further.finish(recorded.duration_ns)
-            sentence = judge(further, recorded).ending.sentence
+                sentence = judge(further, recorded).ending.sentence
+            if further.full:  # The most severe finding needs the space.
+                shutil.rmtree(further.path, ignore_errors=True)
+                continue
         states = max(1, tally.failed[cause])
         listed.append({"cause": cause, "sentence": sentence, "folder": path, "states": states})
-    _write(runner, tally.findings[causes[0]] if causes else runner.recording(), folder, done)
+    with folder.until_full():
+        _write(runner, tally.findings[causes[0]] if causes else runner.recording(), folder, done)
     done.crashes = _summary(tally, freeze(listed), is_named="nemeses" in runner.run.plan.spec.given)
 
 

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 from harness.checker.causes.calls import suspects
 from harness.checker.causes.holds import suspected_points
-from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.errors import DiskFull, EnvironmentFailure, UsageError
 from harness.core.operations import Operation
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
@@ -141,6 +141,8 @@ class Trials:
                 run = prepare_again(plan)
                 run = replace(run, rehearsed=self._rehearsed) if self._rehearsed else run
                 record = run_quietly(run, Path(folder), checkers=checkers)
+            except DiskFull:
+                raise  # The plan must not count as one without the violation.
             except (UsageError, EnvironmentFailure):
                 self.odd += 1
                 return None

@@ -48,7 +48,7 @@ class Exploration:
 
     def learn(self, run: RunSummary) -> None:
         chosen = self._chosen.pop(run.spec.seed)
-        if not (run.cut or self._explorer.counts(run)):
+        if not (run.cut or run.is_lost or self._explorer.counts(run)):
             self._log.say(f"{label(chosen)} does not fit this system, and is left out.", run)
         elif self._log.add(run, chosen) and not searches_states(run.spec):
             self._repeats += [chosen] * REPEATS

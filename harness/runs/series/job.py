@@ -16,7 +16,8 @@ from typing import cast
 
 from harness.checker.checks.registry import TRACED
 from harness.core.causes import Cause
-from harness.core.errors import HarnessError
+from harness.core.errors import DiskFull, HarnessError
+from harness.core.extras import FULL_DISK
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Outcome
 from harness.core.plan import RunSpec
@@ -39,6 +40,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.search.coverage import coverage
 from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
 from harness.store import load_run
+from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack
 from harness.suites.campaign import RunSummary
 
@@ -83,7 +85,15 @@ def summary_of(record: RunRecord, spec: RunSpec, wall_s: float) -> RunSummary:
         kind=_kind(record),
         symptom=worst[1].kind if worst else "",
         overloaded=was_overloaded(record),
+        full_disk=str(record.folder) if FULL_DISK in record.missing else "",
     )
+
+
+def _without_run(spec: RunSpec, error: HarnessError) -> RunSummary:
+    """The summary of a run that an error has left without a record."""
+    full_disk = error.path if isinstance(error, DiskFull) else ""
+    code = error.exit_code
+    return RunSummary(spec, code.name.lower(), code, str(error), full_disk=full_disk)
 
 
 def _kind(record: RunRecord) -> str:
@@ -140,8 +150,11 @@ class Job:
 
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run and returns its summary. If it cannot be prepared, this has the error."""
-        with TemporaryDirectory(dir=self.folder) as folder:
-            return self.summary(spec, Path(folder))
+        try:
+            with reporting_full_disk(self.folder), TemporaryDirectory(dir=self.folder) as folder:
+                return self.summary(spec, Path(folder))
+        except DiskFull as error:
+            return _without_run(spec, error)
 
     def summary(self, spec: RunSpec, out: Path) -> RunSummary:
         """Makes the run in ``out``."""
@@ -159,7 +172,7 @@ class Job:
         except Exception as raised:
             if not isinstance(error := blamed(raised), HarnessError):
                 raise
-            return RunSummary(spec, error.exit_code.name.lower(), error.exit_code, str(error))
+            return _without_run(spec, error)
         tried = summary_of(record, spec, clock() - began)
         if run.simulated and isinstance(run.target, HasLimits):
             tried = replace(tried, limits=run.target.limits)
@@ -223,7 +236,7 @@ class SuiteJob(Job):
     def __call__(self, spec: RunSpec) -> RunSummary:
         """Makes the run, and repeats it if this machine had a problem. Returns its summary."""
         tried = Job.__call__(self, spec)
-        if tried.exit_code is ExitCode.ENVIRONMENT and not tried.interrupted:
+        if tried.exit_code is ExitCode.ENVIRONMENT and not (tried.interrupted or tried.full_disk):
             again = Job.__call__(self, spec)
             tried = tried if again.cut else replace(again, before=tried.sentence)
         return tried
@@ -240,6 +253,8 @@ class SuiteJob(Job):
         only_read = all(map(only_reads, successful))
         tried = replace(tried, faults=faults, operations=len(successful), only_read=only_read)
         diskless = any(NO_DATA in fault.took_effect.figures for fault in record.faults)
+        if tried.spec.services:  # There, a fault sees only the disks of one service.
+            diskless = record.unused_disks and not only_read
         tried = replace(tried, diskless=diskless)
         if tried.exit_code in (ExitCode.VALID, ExitCode.VIOLATION):
             tried = replace(tried, points=visits_of(record.faults, record.results))
@@ -249,6 +264,7 @@ class SuiteJob(Job):
             return replace(tried, sentence=tried.sentence + "".join(levels))
         shape = self._needed_faults(record, tried)
         cause = (with_cause(record, store=True).ending.cause or Cause()).id
+        record.missing.pop(FULL_DISK, None)  # The suite reports a full disk once.
         sentence = " ".join((tried.sentence, *record.not_shown))
         packed = pack(record.folder)
         tried = replace(tried, sentence=sentence, cause=cause, shape=shape, packed=packed)
@@ -265,7 +281,11 @@ class SuiteJob(Job):
             return ""
         until = time.monotonic() + self.until - time.time()
         attempts = Trials(signature, self.folder, until, each=1, most=TRIALS)
-        least = search(first_failure(record, signature), attempts, lambda _words: None)
+        try:
+            with reporting_full_disk(self.folder):
+                least = search(first_failure(record, signature), attempts, lambda _words: None)
+        except DiskFull:
+            return ""  # The violation itself needs no more space.
         if attempts.is_over():
             return ""  # an incomplete search depends on the speed of the machine
         return ", ".join(sorted({step.fault.kind for step in least.plan.schedule})) or "no fault"

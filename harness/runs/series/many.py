@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, gettempdir
 
 from harness import reports
+from harness.core.errors import DiskFull
+from harness.core.extras import FULL_DISK
 from harness.core.plan import VM, RunSpec
 from harness.core.processors import cores
 from harness.core.run import RunRecord
-from harness.core.verdict import ExitCode
+from harness.core.verdict import ExitCode, worst_exit
 from harness.engine import PreparedRun
 from harness.runs.execute import completed, run_once, run_quietly
 from harness.runs.judge.cause import with_cause
@@ -24,6 +27,7 @@ from harness.runs.series.job import Job, KeptJob
 from harness.runs.series.side_by_side import on_real_nodes
 from harness.runs.series.worker_pool import on_all_cores
 from harness.store import load_run
+from harness.store.full_disk import full_disk_line, reporting_full_disk
 from harness.store.run import point_to_latest
 from harness.suites.campaign import RunSummary
 
@@ -45,6 +49,8 @@ class Many:
         show: is called for each run that has ended.
         kept: the runs that have a folder.
         unrepeatable: seeds whose second run differed from the first: a bug in the harness.
+        full_disk: the path that could not be written because the disk was full. Then no more runs
+            begin, and those without a verdict do not count.
     """
 
     strategy: Strategy
@@ -55,25 +61,35 @@ class Many:
     unrepeatable: list[int] = field(default_factory=list)
     interrupted: bool = False
     wall_s: float = 0.0
+    full_disk: str = ""
 
     def next(self) -> RunSpec | None:
-        return self.strategy.next()
+        return None if self.full_disk else self.strategy.next()
 
     def learn(self, run: RunSummary) -> bool:
+        is_enough = run.exit_code is ExitCode.VIOLATION and not run.spec.keep_going
+        if not is_enough:
+            self.full_disk = self.full_disk or run.full_disk
+        if run.is_lost:
+            return False
         self.strategy.learn(run)
         self.runs.append(replace(run, coverage=None, output=""))  # to save memory
         if run.folder:
             record = load_run(run.folder)
             self.kept[run.spec] = replace(record, results=described(record.results))
         self.show(run)
-        return run.exit_code is ExitCode.VIOLATION and not run.spec.keep_going
+        return is_enough
 
     def run(self, first: PreparedRun, out: Path, jobs: int, say: Callable[[str], None]) -> None:
         """Makes the runs, which are like ``first``. Simulated ones leave no folder."""
         began, spec = time.perf_counter(), first.plan.spec
         try:
             if first.simulated:
-                with TemporaryDirectory(prefix="harness-") as scratch:
+                temporary = Path(gettempdir())
+                with (
+                    reporting_full_disk(temporary),
+                    TemporaryDirectory(prefix="harness-") as scratch,
+                ):
                     run_series(self, on_all_cores(Job(Path(scratch), states=self.guided), jobs))
             else:
                 job = KeptJob(out, yes=spec.yes, states=self.guided)
@@ -82,20 +98,35 @@ class Many:
         finally:
             self.wall_s = time.perf_counter() - began
             if self.runs and self.runs[-1].folder:  # A later run may have begun, and was stopped.
-                point_to_latest(out, self.runs[-1].folder)
+                with suppress(OSError):
+                    point_to_latest(out, self.runs[-1].folder)
 
     def repeat_failed(self, out: Path, explain: Callable[[RunRecord], RunRecord]) -> None:
         """Repeats failed simulations for their folders. Only the first is shown on the console."""
         for failed in self.failed[:KEPT]:
             run = prepare(failed.spec)
-            if self.kept:
-                record = with_cause(run_quietly(run, out), store=True)
-                reports.write_if_possible(record)
-            else:
-                record = run_once(run, out, explain)
+            try:
+                if self.kept:
+                    record = with_cause(run_quietly(run, out), store=True)
+                    reports.write_if_possible(record)
+                else:
+                    record = run_once(run, out, explain)
+            except DiskFull as error:
+                self.full_disk = error.path
+                return
             self.kept[failed.spec] = completed(record)
+            if FULL_DISK in record.missing:
+                # The console has shown this sentence only for the first run.
+                self.full_disk = str(record.folder) if len(self.kept) > 1 else self.full_disk
+                return
             if record.digest != failed.digest:
                 self.unrepeatable.append(failed.spec.seed)
+
+    def full_disk_line(self, out: Path) -> str:
+        """Says which disk was full, and what to do."""
+        if Path(self.full_disk).absolute().is_relative_to(out.absolute()):
+            return full_disk_line(self.full_disk, out, "or pass another folder with --out")
+        return full_disk_line(self.full_disk, Path(gettempdir()), "or set TMPDIR to another folder")
 
     @property
     def failed(self) -> list[RunSummary]:
@@ -111,4 +142,5 @@ class Many:
     def exit_code(self) -> ExitCode:
         """The worst exit code of all runs."""
         again = bool(self.unrepeatable)
-        return of_seeds(self.deciding, unrepeatable=again, interrupted=self.interrupted)
+        code = of_seeds(self.deciding, unrepeatable=again, interrupted=self.interrupted)
+        return worst_exit([code, ExitCode.ENVIRONMENT]) if self.full_disk else code

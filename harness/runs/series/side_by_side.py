@@ -160,7 +160,7 @@ class SideBySide:
         is_disturbed = result.overloaded or (could_start and not run.has_load)
         has_verdict = result.exit_code in (ExitCode.VALID, ExitCode.VIOLATION)
         self.headroom.learn(overloaded=result.overloaded and not has_verdict)
-        if is_disturbed and not (has_verdict or run.was_alone or result.cut):
+        if is_disturbed and not (has_verdict or run.was_alone or result.cut or result.full_disk):
             self._runs[self._runs.index(run)] = _Run(run.spec, before=result)
         elif run.before:
             run.result = run.before if result.cut else replace(result, before=run.before.sentence)

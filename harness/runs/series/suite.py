@@ -9,7 +9,7 @@ from itertools import takewhile
 from operator import attrgetter
 from pathlib import Path
 
-from harness.core.errors import EnvironmentFailure, HarnessError
+from harness.core.errors import DiskFull, EnvironmentFailure, HarnessError
 from harness.core.plan import VM, RunSpec
 from harness.core.processors import cores
 from harness.core.remote import OnOtherMachines
@@ -29,6 +29,7 @@ from harness.runs.series.job import SuiteJob
 from harness.runs.series.side_by_side import on_real_nodes
 from harness.runs.series.suite_log import SuiteLog
 from harness.runs.series.worker_pool import on_all_cores
+from harness.store.full_disk import reporting_full_disk
 from harness.store.results import UNDER_WAY
 from harness.suites.campaign import Combination, RunSummary
 
@@ -107,11 +108,11 @@ def run_suite(
 ) -> ExitCode:
     """Makes the runs that a suite still lacks.
 
-    Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early.
+    Call :func:`confirm_all` first. Returns VALID, or another code if the suite ended early. A full
+    disk ends it too, but only sets ``log.full_disk``.
     """
     scratch = log.out / UNDER_WAY
     shutil.rmtree(scratch, ignore_errors=True)  # left by a suite that was killed
-    scratch.mkdir()
     every = [explorer.first.spec] if explorer else [made.spec for made in log.made.values()]
 
     def is_real(spec: RunSpec) -> bool:
@@ -120,7 +121,7 @@ def run_suite(
     def run(specs: Sequence[RunSpec], part: Budget) -> None:
         def fits(spec: RunSpec) -> bool:
             is_late = is_real(spec) and log.duration_s(spec) > part.left_s()
-            return not is_late and spec not in log.dead_ends
+            return not (is_late or log.full_disk) and spec not in log.dead_ends
 
         job = SuiteJob(scratch, part.until, log.shrunk, yes=True, visits=log.visits)
         executor: Executor
@@ -137,6 +138,8 @@ def run_suite(
         run_series(strategy, executor, part, lambda pending: log.show(pending[:most]))
 
     try:
+        with reporting_full_disk(scratch):
+            scratch.mkdir()
         simulators = {spec.runtime for spec in every if _has_own_time(spec, bool(scheduler))}
         # Simulations would take the processors from real nodes, so each kind has its turn. The
         # time that the second kind does not use goes to the first.
@@ -144,15 +147,18 @@ def run_suite(
         second = [spec for spec in every if spec not in first]
         turns = (first, len(first) / len(every)), (second, 1), (second and first, 1)
         for specs, share in turns:
-            if specs:
+            if specs and not log.full_disk:
                 run(specs, budget.part(share))
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
+    except DiskFull as error:
+        log.note_full_disk(error.path)
     except EnvironmentFailure as error:
         log.progress.line(f"{error}. Continue with `harness suite --resume`.")
         return error.exit_code
     finally:
         shutil.rmtree(scratch, ignore_errors=True)
+        log.store_waiting()
         if explorer:
             log.results.set_hints(log.number, explorer.untested(log.results.suite(log.number)))
     return log.code

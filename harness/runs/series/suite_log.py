@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 from typing import Protocol
 
 from harness import reports
+from harness.core.errors import DiskFull
+from harness.core.extras import FULL_DISK
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode, worst_exit
 from harness.privacy.public import public, redactor_for
@@ -19,6 +22,7 @@ from harness.runs.deadline import AFTER_LOAD_S
 from harness.runs.series.dead_ends import DeadEnds
 from harness.runs.series.job import scope_of
 from harness.store import load_run
+from harness.store.full_disk import reporting_full_disk
 from harness.store.results import Results, unpack
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.grouping import Signs, group
@@ -58,6 +62,9 @@ class SuiteLog:
     shrunk: Counter[str] = field(default_factory=Counter)
     code: ExitCode = ExitCode.VALID
     visits: dict[object, Counter[str]] = field(default_factory=dict)
+    _full_disk: str = ""
+    _waiting: list[tuple[RunSummary, int]] = field(default_factory=list)
+    """The runs whose folders did not fit on the disk, each with the number of its combination."""
     _numbers: dict[RunSpec, int] = field(init=False)
     _seen: set[Signs] = field(default_factory=set)
     _extra_s: list[float] = field(default_factory=list)
@@ -71,6 +78,15 @@ class SuiteLog:
             self._count(made.spec, self.results.visits(number))
             self._words.update(made.words)
         self._read_failures()
+
+    @property
+    def full_disk(self) -> str:
+        """A path that could not be written because the disk was full. Then no more runs begin."""
+        return self._full_disk or self.results.full_disk
+
+    def note_full_disk(self, path: str) -> None:
+        """Sets :attr:`full_disk`, unless it is set already."""
+        self._full_disk = self._full_disk or path
 
     def _read_failures(self) -> None:
         failures = self.results.suite(self.number).failures
@@ -91,21 +107,26 @@ class SuiteLog:
         return spec.time_limit_s + median(self._extra_s or [0]) + AFTER_LOAD_S
 
     def add(self, run: RunSummary, combination: Combination) -> bool:
-        """Stores a run, unless the budget cut it short. Returns whether it is a new failure."""
+        """Returns whether a run is a new failure.
+
+        Stores it, unless the budget or a full disk cut it short. So ``--resume`` repeats such runs.
+        """
+        self.note_full_disk(run.full_disk)
+        if run.is_lost:
+            return False
         if run.cut:
             words = f"The budget ended in the phase “{run.cut}”, so this run does not count"
             self.say(f"{words}: {spec_command(run.spec)}", run)
             return False
         if combination.spec not in self._numbers:
             self._numbers[combination.spec] = self.results.add_combination(self.number, combination)
-        number, folder = self._numbers[combination.spec], None
+        number = self._numbers[combination.spec]
         findings = run, *run.further.values()
-        if run.packed and min(self.results.kept(self.number, one) for one in findings) < self.keep:
-            folder = self.results.place(number, run.spec)
-            unpack(run.packed, folder)
-            for name in ("", *run.further):  # Reports contain the paths of their folders.
-                reports.write_if_possible(load_run(folder / name))
-        self.results.add(number, run, folder)
+        try:
+            self.results.add(number, run, self._keep_folder(run, number))
+        except DiskFull as error:
+            self.note_full_disk(error.path)
+            self._waiting.append((run, number))
         for visits in run.points.values():
             self._count(run.spec, visits)
         self.shrunk[run.kind] += bool(run.shape)
@@ -127,6 +148,32 @@ class SuiteLog:
         self._words[run.word] += 1
         self.progress.step(outcomes(self._words), f"{outcome(run.word):<6}  {label(combination)}")
         return is_new
+
+    def _keep_folder(self, run: RunSummary, number: int) -> Path | None:
+        """Writes the folder of a failed run, unless enough are kept. May raise DiskFull."""
+        findings = run, *run.further.values()
+        kept = (self.results.kept(self.number, finding) for finding in findings)
+        if not run.packed or min(kept) >= self.keep:
+            return None
+        folder = self.results.place(number, run.spec)
+        with reporting_full_disk(folder):
+            unpack(run.packed, folder)
+        for name in ("", *run.further):  # Reports contain the paths of their folders.
+            record = load_run(folder / name)
+            reports.write_if_possible(record)
+            if FULL_DISK in record.missing:
+                self.note_full_disk(str(folder))
+        return folder
+
+    def store_waiting(self) -> None:
+        """Stores the runs that did not fit. Call it when other runs no longer occupy the disk."""
+        self._waiting.sort(key=lambda waiting: waiting[0].exit_code is not ExitCode.VIOLATION)
+        for run, number in self._waiting:
+            folder = None
+            with suppress(DiskFull):
+                folder = self._keep_folder(run, number)
+            self.results.add(number, run, folder)
+        self._waiting.clear()
 
     def say(self, words: str, run: RunSummary) -> None:
         """Prints a line about a run, without its secrets."""

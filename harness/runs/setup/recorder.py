@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shlex
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from harness.core.events import LoadBegan, RunEvent
@@ -22,6 +24,11 @@ from harness.runs.setup import packages
 from harness.store.layout import LOG, NODES
 from harness.store.run import save_judgement
 from harness.store.setup import find_echoes, read_echoes, save
+
+
+def _try(record: RunRecord, write: Callable[[], None]) -> None:
+    """Files with secrets must become private even if the disk is full."""
+    record.extras.attempt("file with the set-up", write, None, budgeted=False)
 
 
 class SetupRecorder:
@@ -53,13 +60,13 @@ class SetupRecorder:
             return record
         redactor = self._redactor
         with suppress(OSError):  # In this file, Compose has filled in the variables.
-            redactor.configuration((self._folder / "compose.json").read_text())
+            redactor.configuration((self._folder / "compose.json").read_text("utf-8"))
         if record.ending.exit_code is not ExitCode.VALID:
             public(record.logs, redactor)  # The verdict may quote a password that a log names.
         REMEMBERED.update(redactor.known)
         ending, results = public((record.ending, record.results), redactor)
         if (ending, results) != (record.ending, record.results):
-            save_judgement(self._folder, ending, results, record.digest)
+            _try(record, partial(save_judgement, self._folder, ending, results, record.digest))
         setup = Setup(
             tuple(it.source(redactor) for it in self._files),
             {ascii(it.program.name)[1:-1]: it.stamp for it in self._processes},
@@ -68,7 +75,7 @@ class SetupRecorder:
         if record.ending.exit_code is ExitCode.VIOLATION:
             setup = self._in_full(setup, redactor)
         setup = replace(setup, echoes=tuple(find_echoes(self._folder, redactor.known)))
-        save(self._folder, setup)
+        _try(record, partial(save, self._folder, setup))
         record = replace(
             record,
             ending=ending,
