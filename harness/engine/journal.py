@@ -83,8 +83,8 @@ class Journal:
     def invoke(self, process: int, node: str | None, call: Call) -> int:
         """Records that ``call`` is about to be sent; returns its event index."""
         event = Invoke(next(self._indexes), process, node, self.now(), call)
+        self.publish(event)  # If this fails, the call is never sent, so it is not open.
         self.open[event.index] = event
-        self.publish(event)
         return event.index
 
     def complete(self, of: int, completion: Completion) -> None:

@@ -31,7 +31,7 @@ from harness.runs.series import job, suite_log
 from harness.store import RunFolder, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
-from tests.cli.commands import command, environment, harness, last_json
+from tests.cli.commands import command, environment, harness, last_json, need
 from tests.cli.files import answered, rows
 
 SUITE = """
@@ -296,16 +296,17 @@ class Handler(BaseHTTPRequestHandler):
 
 ThreadingHTTPServer((sys.argv[1], 8000), Handler).serve_forever()
 """
-ECHO_CLIENT = """
+ID_CLIENT = """
 from urllib.request import urlopen
+from uuid import uuid4
 
 class Client:
     def __init__(self, node):
         self.url = f"http://{node.address(8000)}/"
 
-    def echo(self, value):
+    def generate(self, _key):
         urlopen(self.url, timeout=5).close()
-        return value
+        return uuid4().hex
 """
 
 
@@ -313,9 +314,46 @@ class Client:
 @pytest.mark.netns
 def test_a_server_that_dies_of_our_full_disk_is_not_blamed(tmp_path):
     (tmp_path / "server.py").write_text(FILLING_SERVER)
-    (tmp_path / "client.py").write_text(ECHO_CLIENT)
+    (tmp_path / "client.py").write_text(ID_CLIENT)
     system = f"--server={sys.executable} server.py {{address}}", "--client=client.py", "--nodes=1"
-    load = "--workload=echo", "--nemesis=none", "--time-limit=120"
+    load = "--workload=unique-ids", "--nemesis=none", "--time-limit=120"
     done = on_small_disk(2000, tmp_path, "run", *system, *load)
     assert done.returncode == ExitCode.ENVIRONMENT, done.stdout + done.stderr
-    assert "n1 crashed" in done.stdout and done.stderr.count(ADVICE) == 1
+    assert done.stderr.count(ADVICE) == 1 and "BROKEN" not in done.stdout
+
+
+UNSYNCED_LIBRARY = """
+import json, pathlib, threading
+
+LOCK = threading.Lock()
+
+class Store:
+    def __init__(self, node):
+        self.file = pathlib.Path(node.data) / "sets"
+
+    def load(self):
+        return json.loads(self.file.read_text()) if self.file.exists() else {}
+
+    def read(self, key):
+        with LOCK:
+            return self.load().get(key)
+
+    def add(self, key, element):
+        with LOCK:
+            sets = self.load()
+            sets[key] = [*sets.get(key, ()), element]
+            self.file.write_text(json.dumps(sets))
+"""
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+def test_a_crash_state_that_cannot_be_stored_is_still_reported(tmp_path, monkeypatch):
+    need("netns")
+    monkeypatch.setattr(HistoryWriter, "write", no_space)
+    (tmp_path / "library.py").write_text(UNSYNCED_LIBRARY)
+    search = "--embedded=library.py", "--workload=set", "--nemesis=crash:every", "--jobs=1"
+    done = harness("run", *search, "--time-limit=15", "--seed=1", cwd=tmp_path)
+    assert done.returncode == ExitCode.VIOLATION, done.stdout + done.stderr
+    assert "The search found a violation" in done.stdout
+    assert_one_line(done)

@@ -68,6 +68,9 @@ def store(
     with folder.until_full():
         _write(runner, tally.findings[causes[0]] if causes else runner.recording(), folder, done)
     done.crashes = _summary(tally, freeze(listed), is_named="nemeses" in runner.run.plan.spec.given)
+    if folder.full and listed:  # The checks may find nothing in the incomplete folder.
+        reason = f"The search found a violation: {listed[0]['sentence']}"
+        done.crashes = replace(done.crashes, reason=reason)
 
 
 def _rank(cause: str, finding: Outline) -> tuple[int, ...]:
