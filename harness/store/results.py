@@ -155,7 +155,9 @@ class Results:
             self._reserved = self._opened.enter_context(ExitStack())
             try:
                 with _reporting_full_database(path):
-                    self._open(path, make=make)
+                    if make:
+                        self._lock()
+                    self._open_or_copy(path, make=make)
             except BlockingIOError:
                 raise EnvironmentFailure(f"{out}: another suite is running there") from None
             except FormatError as error:
@@ -164,17 +166,31 @@ class Results:
                 raise EnvironmentFailure(f"{path}: {error}") from error
             self._opened = self._opened.pop_all()
 
-    def _open(self, path: Path, *, make: bool) -> None:
-        if make:
-            self._out.mkdir(parents=True, exist_ok=True)
-            # The system releases the lock when this process ends, in whatever way.
-            lock = os.open(self._out / LOCK, os.O_WRONLY | os.O_CREAT, 0o666)
-            self._opened.callback(os.close, lock)
-            _take(lock)
+    def _lock(self) -> None:
+        self._out.mkdir(parents=True, exist_ok=True)
+        # The system releases the lock when this process ends, in whatever way.
+        lock = os.open(self._out / LOCK, os.O_WRONLY | os.O_CREAT, 0o666)
+        self._opened.callback(os.close, lock)
+        _take(lock)
+
+    def _open_or_copy(self, path: Path, *, make: bool) -> None:
+        """On a full disk, copies the results into memory, so that their violations still count."""
         # Readers may write as well, because the last process that closes the file removes the
         # files that SQLite keeps beside it.
         uri = f"{path.absolute().as_uri()}?mode={'rwc' if make else 'rw'}"
         self._db = self._opened.enter_context(closing(sqlite3.connect(uri, uri=True)))
+        try:
+            with _reporting_full_database(path):
+                self._prepare(path, make=make)
+        except DiskFull as error:
+            self._db.close()
+            with closing(sqlite3.connect(uri, uri=True)) as self._db:
+                self._db.execute("pragma locking_mode=exclusive")  # It needs no shared file.
+                self._continue_in_memory()
+            self.full_disk = error.path
+            self._prepare(path, make=make)
+
+    def _prepare(self, path: Path, *, make: bool) -> None:
         empty = self._db.execute("select 1 from sqlite_master").fetchone() is None
         if empty and not make:
             raise UsageError(f"{self._out}: no suite was run there yet")
@@ -229,6 +245,8 @@ class Results:
         Raises:
             DiskFull: the suite cannot be stored, so it could not be resumed.
         """
+        if self._is_in_memory:
+            raise DiskFull(self.full_disk, os.strerror(errno.ENOSPC))
         shown = explores and public_spec(explores)
         texts = (to_json(part).decode() if part else "" for part in (tested, shown))
         with _reporting_full_database(self._out / FILE), self._db:

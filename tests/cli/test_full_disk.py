@@ -33,6 +33,7 @@ from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from tests.cli.commands import command, environment, harness, last_json, need
 from tests.cli.files import answered, rows
+from tests.marks import in_soak
 
 SUITE = """
 [target]
@@ -120,7 +121,9 @@ def assert_one_line(done):
     assert "Traceback" not in output
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.parametrize(
+    "moment", ["load", "verdict", "results", "junit", *map(in_soak, ("folder", "report", "index"))]
+)
 def test_a_violation_wins_in_a_suite(moment, suite, monkeypatch):
     MOMENTS[moment](monkeypatch)
     done = suite("--json", bugs=["early-ack"])
@@ -131,7 +134,7 @@ def test_a_violation_wins_in_a_suite(moment, suite, monkeypatch):
     assert failure["found"] == failure["tried"]
 
 
-@pytest.mark.parametrize("moment", ["load", "verdict", "results", "junit"])
+@pytest.mark.parametrize("moment", ["load", "results", *map(in_soak, ("verdict", "junit"))])
 def test_a_suite_without_a_violation_passes_only_after_it_is_resumed(moment, suite, tmp_path):
     (tmp_path / "runs").mkdir()
     (tmp_path / "runs/junit.xml").write_text("of an earlier suite")
@@ -249,9 +252,10 @@ def test_a_crash_counts_only_if_the_disk_had_room_after_it(crash_ns, counts, tmp
     assert [path.name for path in folder.nodes.glob("n1/*")] == ["trace-incomplete.jsonl"]
 
 
-def on_small_disk(kilobytes: int, folder: Path, *arguments: str):
-    """Runs a command with --out and TMPDIR on one tmpfs."""
-    script = f'mount -t tmpfs -o size={kilobytes}k small disk && TMPDIR="$PWD/disk" exec "$@"'
+def on_small_disk(kilobytes: int, folder: Path, *arguments: str, before: str = ""):
+    """Runs a command with --out and TMPDIR on one tmpfs. ``before`` is a part of the script."""
+    mount = f'mount -t tmpfs -o size={kilobytes}k small disk || exit; export TMPDIR="$PWD/disk";'
+    script = f'{mount} {before} exec "$@"'
     (folder / "disk").mkdir()
     inside = command(*arguments, "--out=disk/runs")
     return subprocess.run(
@@ -278,6 +282,17 @@ def test_a_suite_on_a_small_disk(kilobytes, bugs, tmp_path):
     assert done.returncode == (1 if is_found else 5 if is_full else 0), output
     assert is_found or is_full if bugs else not is_found
     assert ("1 combination, " in output) == ("Suite of raft" in output)
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+def test_a_stored_violation_wins_if_the_disk_is_still_full_for_resume(tmp_path):
+    (tmp_path / "harness.toml").write_text(SUITE.format(bugs='["early-ack"]'))
+    before = '"$@"; cat /dev/zero >disk/other; set -- "$@" --resume --json;'
+    done = on_small_disk(4000, tmp_path, "suite", before=before)
+    assert done.returncode == ExitCode.VIOLATION, done.stdout + done.stderr
+    assert last_json(done)["failures"][0]["found"] == 2
+    assert done.stdout.count(ADVICE) == 1
 
 
 FILLING_SERVER = """
