@@ -21,7 +21,12 @@ T = TypeVar("T")
 TRACEBACK = "crash.txt"
 """The file in a run's folder with the details of the error that ended the run."""
 
+FILE_PREFIX = "harness_file_"
+"""Begins the name of the module of each file of the user."""
+
 _modules: set[str] = set()
+_imported: set[str] = set()
+"""The modules that were first imported by a file of the user."""
 
 
 class Mistake(UsageError):
@@ -55,7 +60,7 @@ def import_file(file: str, what: str) -> ModuleType:
     path = Path(file).resolve()
     if not path.is_file():
         raise UsageError(f"{what} {file}: There is no such file.")
-    name = f"harness_file_{path.stem}"
+    name = f"{FILE_PREFIX}{path.stem}"
     add_user_module(name)
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
@@ -63,11 +68,19 @@ def import_file(file: str, what: str) -> ModuleType:
     module = sys.modules[name] = importlib.util.module_from_spec(spec)
     if str(path.parent) not in sys.path:
         sys.path.append(str(path.parent))  # so that it can import files beside it
+    before = {*sys.modules}
     try:
         spec.loader.exec_module(module)
     except (Exception, SystemExit) as error:  # the import runs code of the user
         raise mistake(error, f"{what} {file}") from error
+    _imported.update(sys.modules.keys() - before)
     return module
+
+
+def imported_modules() -> list[str]:
+    """The modules that the user's files were the first to import, unless they are installed."""
+    files = {name: getattr(sys.modules.get(name), "__file__", None) for name in _imported}
+    return [name for name, file in files.items() if file and not _is_library(name, file)]
 
 
 def add_user_module(name: str) -> None:

@@ -278,7 +278,7 @@ class Worker:
                 after ``until_s``, because clients must also call during a late fault.
             stopped: whether the load was stopped early.
         """
-        self._sessions[self.node] = _Session(self._new_process())
+        self._sessions[self.node] = _Session(self.new_process())
         try:
             async with task_group() as self._extra_calls:
                 try:
@@ -312,7 +312,7 @@ class Worker:
                 node, call = due
                 session = self._sessions.get(node)
                 if session is None or session.busy:
-                    session = self._sessions[node] = _Session(self._new_process())
+                    session = self._sessions[node] = _Session(self.new_process())
                 if self.route and not call.function.session:
                     if node == self.node:  # Otherwise calls would pile up behind a slow start.
                         await ClientTraits.of(self._client(session, node)).await_started()
@@ -381,11 +381,10 @@ class Worker:
         for _ in range(clients):
             # These calls overlap, so each needs its own process.
             if self._extra_calls is not None and (call := self.workload.next(self.thread)):
-                self._extra_calls.create_task(
-                    self._in_a_row(self._new_process(), node, call, calls)
-                )
+                self._extra_calls.create_task(self._in_a_row(self.new_process(), node, call, calls))
 
-    def _new_process(self) -> int:
+    def new_process(self) -> int:
+        """A number that no process has had."""
         self._processes += 1
         return self.thread + (self._processes - 1) * self.stride
 
@@ -412,7 +411,7 @@ class Worker:
     @asynccontextmanager
     async def guest(self, node: str) -> AsyncIterator[Callable[[Call], Awaitable[Completion]]]:
         """An additional client at a node, as a function that makes and records one call."""
-        async with aclosing(_Session(self._new_process())) as session:
+        async with aclosing(_Session(self.new_process())) as session:
             yield partial(self._send, session, node)
 
     def _client(self, session: _Session, node: str) -> Client:
@@ -435,7 +434,7 @@ class Worker:
             self.pairs.committed(self.thread, node, keys)
         if done.outcome is Outcome.INFO:
             await client.close()
-            session.client, session.process = None, self._new_process()
+            session.client, session.process = None, self.new_process()
         return done
 
     async def _in_a_row(self, process: int, node: str, first: Call, calls: int) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import permutations
@@ -19,9 +19,10 @@ from harness.analysis.service import owed_reads, services
 from harness.core import findings
 from harness.core.aims import NEEDS_DISKS
 from harness.core.calls import CALLS, TrapsCalls
+from harness.core.client_watch import ClientWatch, Stuck
 from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
 from harness.core.columns import FOREVER
-from harness.core.errors import EnvironmentFailure, HarnessError
+from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
 from harness.core.events import Subscriber
 from harness.core.fault_names import parse_fault
 from harness.core.operations import Operation, function
@@ -46,12 +47,14 @@ from harness.core.tasks import shielded, task_group
 from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
-from harness.core.verdict import EVENTUAL, LINEARIZABLE, CheckResult, Verdict
+from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
 from harness.engine.backlog import BacklogWatch
+from harness.engine.client_evidence import ClientEvidence
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
 from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
+from harness.engine.fresh_clients import Clients, FreshClients, StartClients
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.launch import launch_all, observe_services
@@ -71,6 +74,7 @@ from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
 from harness.engine.settings import ask_settings
+from harness.engine.stall_watch import StallWatch
 from harness.engine.style import REAL, SIMULATED, Style
 from harness.engine.wrong_ports import await_ready
 
@@ -146,6 +150,10 @@ class PreparedRun:
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         """A client with which process ``process`` calls ``node``."""
         return self.target.client(cluster, node, process)
+
+    def fresh_clients(self) -> StartClients | None:
+        """What starts clients in a new process. None if clients have no driver to get stuck."""
+        return None
 
     def as_started(self) -> PreparedRun:
         """This run, planned again if the start of its services has shown more about them."""
@@ -252,7 +260,11 @@ async def conduct(
     recording = recording if recording is not None else Recording()
     journal = Journal(*subscribers)
     journal.phase("set-up")
-    async with provisioned(run, folder, run_id, journal) as cluster, AsyncExitStack() as held:
+    async with (
+        _watching_clients(run, journal),
+        provisioned(run, folder, run_id, journal) as cluster,
+        AsyncExitStack() as held,
+    ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
         began_ns = journal.now()
@@ -271,6 +283,7 @@ async def conduct(
         run = with_time_to_recover(run, start_s, journal.note)
         plan = run.plan
         await held.enter_async_context(run.connected(cluster))
+        fresh = await held.enter_async_context(aclosing(_fresh_clients(run, cluster, journal)))
         injector = Injector(cluster, target, run.nemeses, journal, style.paced, visits=run.visits)
         journal.begin_load(run.workload.model, run.checkers, settings, changed)
         recording.origin_ns = journal.origin_ns
@@ -288,7 +301,7 @@ async def conduct(
             observers.append(asyncio.create_task(processes.run(), name="processes"))
         try:
             try:
-                await _load(run, cluster, injector, journal, watch)
+                await _load(run, cluster, injector, fresh, watch)
             finally:
                 journal.abandon("the run ended before the answer")
             journal.phase("recovery")
@@ -299,24 +312,28 @@ async def conduct(
             if style.checks_service:
                 expected = await style.compute(services, journal.operations)
                 exit_ns = min((it.at_ns for it in exits.found), default=FOREVER)
-                outages = Outages(plan, [*injector.records.values()], starvation, exit_ns)
+                outages = Outages(
+                    plan, [*injector.records.values()], starvation, exit_ns, fresh.evidence
+                )
                 recording.outages = await style.compute(outages.result, expected)
             limit_s, since_ns = plan.spec.recovery_timeout_s, journal.now()
-            recovered = await recover(injector, limit_s, exits.expected())
+            recovered = await recover(injector, limit_s, exits.expected(), fresh)
             recording.liveness = starvation.unless_starved(recovered, since_ns, journal.now())
             if await _can_be_read(injector, recovered, style):
                 reads_ns = unfinished_ns = journal.now()
-                gave_up = await _final_reads(run, cluster, journal, recovered)
+                gave_up = await _final_reads(run, cluster, fresh, recovered)
                 if not (gave_up and starvation.is_mostly_starved(reads_ns, journal.now())):
                     unfinished_ns = None
                 if style.checks_service and recording.liveness.verdict is Verdict.VALID:
                     again = ServesAgain(
-                        run.client, injector, run.workload, plan.spec, starvation, since_ns
+                        fresh, injector, run.workload, plan.spec, starvation, since_ns
                     )
                     owed = await style.compute(owed_reads, journal.operations, plan.spec)
                     recording.liveness = await again.result(recording.liveness, expected, owed)
                 wrong = await alone.repeat(journal.operations) if alone else ()
                 recording.rehearsal = [*recording.rehearsal, *wrong]
+            if style.checks_service and fresh.evidence.taken_over_ns:
+                recording.outages = await style.compute(outages.result, expected)
             if processes is not None:
                 await processes.look()
                 await exits.await_reasons()
@@ -325,16 +342,46 @@ async def conduct(
             recording.liveness = unless_refused(recording.liveness, injector)
             if recording.liveness:
                 recording.liveness = starvation.with_figures(recording.liveness, unfinished_ns)
+                recording.liveness = fresh.evidence.with_remark(recording.liveness)
             recording.outages = unless_refused(recording.outages, injector, plan.spec.max_outage_s)
-            for observer in observers:
-                observer.cancel()
-            for observer in observers:
-                with suppress(asyncio.CancelledError):
-                    await observer
+            await _cancel_all(observers)
             recording.duration_ns = journal.now()
             journal.phase("tear-down")
             await stop_servers(cluster, target, style.stop_s)
     return recording
+
+
+@asynccontextmanager
+async def _watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
+    """Watches the drivers. If the cluster is never ready, they may be the reason."""
+    if not (run.style.real_time and run.fresh_clients()):
+        yield
+        return
+    with (watch := ClientWatch(run.plan.spec.operation_timeout_s)).watching():
+        try:
+            yield
+        except NodeFailure:
+            stuck = (one for one in watch.blockages() if one.how is not Stuck.READS)
+            if blockage := next(stuck, None):
+                journal.note(f"The client or its driver may be stuck: {blockage}.")
+            raise
+
+
+def _fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> FreshClients:
+    async def await_ready(cluster: Cluster, limit_s: float) -> None:
+        await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
+
+    start_clients = run.fresh_clients() if run.style.real_time else None
+    evidence = ClientEvidence(journal, run.plan.spec.operation_timeout_s, ClientWatch.current())
+    return FreshClients(cluster, Clients(run.client, await_ready), evidence, start_clients)
+
+
+async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    for task in tasks:
+        with suppress(asyncio.CancelledError):
+            await task
 
 
 def with_time_to_recover(
@@ -379,15 +426,18 @@ async def provisioned(
 async def _can_be_read(injector: Injector, liveness: CheckResult, style: Style) -> bool:
     if not all(record.undone for record in injector.records.values()):
         return False  # A node may still be cut off, and lack data that is not lost.
+    if UNJUDGED in liveness.figures:
+        return False  # The clients are stuck.
     if not style.checks_service or liveness.verdict is not Verdict.INVALID:
         return True
     return not await all_exited(injector.cluster)
 
 
 async def _final_reads(
-    run: PreparedRun, cluster: Cluster, journal: Journal, recovered: CheckResult
+    run: PreparedRun, cluster: Cluster, fresh: FreshClients, recovered: CheckResult
 ) -> bool:
     plan, target, style = run.plan, run.target, run.style
+    journal = fresh.journal
     journal.phase("final reads")
     if plan.spec.promise == EVENTUAL:
         await asyncio.sleep(SETTLED_NS / SECOND)
@@ -413,6 +463,7 @@ async def _final_reads(
         reuse=style.reads_everywhere,
         make_client=run.client,
         is_stuck=style.real_time and recovered.verdict is Verdict.INVALID,
+        fresh=fresh,
     ).run()
 
 
@@ -490,9 +541,10 @@ async def _load(
     run: PreparedRun,
     cluster: Cluster,
     injector: Injector,
-    journal: Journal,
+    fresh: FreshClients,
     watch: Watch | None,
 ) -> None:
+    journal = injector.journal
     spec, nodes, workload = run.plan.spec, run.plan.clients, run.workload
     in_step = (traits := WorkloadTraits.of(workload)).in_step
     pace: Pacing = Pace(spec.rate, spec.concurrency, spec.burst, spec.time_limit_s, in_step=in_step)
@@ -544,6 +596,8 @@ async def _load(
             client = partial(run.client, cluster)
             backlog = BacklogWatch(app, journal, client, spec.operation_timeout_s)
             watches.append(backlog.run(pace, run.plan.called_nodes, traits.leave_keys))
+        if fresh.start is not None:
+            watches.append(StallWatch(fresh, run.plan, injector.records, workers).run())
         if watching := [group.create_task(work, name="watch") for work in watches]:
             await asyncio.wait(tasks)
             for task in watching:

@@ -14,6 +14,7 @@ from itertools import count, groupby
 from math import inf
 
 from harness.analysis.replicas import final_differences
+from harness.analysis.service import LEAST_CALLS
 from harness.core.cluster import Cluster
 from harness.core.errors import NodeFailure
 from harness.core.eventual import WithCalls, calls_by_key
@@ -26,6 +27,7 @@ from harness.core.values import Value
 from harness.engine.catch_up import catch_up
 from harness.engine.clients import MakeClient, perform
 from harness.engine.eventual_rules import EventualRules
+from harness.engine.fresh_clients import QUESTION_S, FreshClients
 from harness.engine.journal import Journal
 from harness.engine.outdated_reads import outdated_reads
 
@@ -67,6 +69,7 @@ class FinalReads:
         reuse: whether one client makes all calls at a node. A real client may take long to start.
         make_client: makes the clients, if the target does not.
         is_stuck: whether the cluster has already used up the time for its recovery.
+        fresh: asks with fresh clients if no node answers. The reads then continue with these.
         silent: the nodes that refused their last call, or did not answer it.
         last: the node that answered last.
         until_ns: when :data:`PATIENCE_NS` is over. Each answered call moves this time back by the
@@ -89,6 +92,7 @@ class FinalReads:
     reuse: bool = False
     make_client: MakeClient | None = None
     is_stuck: bool = False
+    fresh: FreshClients | None = field(default=None, kw_only=True)
     silent: set[str] = field(default_factory=set)
     last: str | None = None
     until_ns: int = 0
@@ -97,6 +101,9 @@ class FinalReads:
     _owners: dict[str, int] = field(default_factory=dict)
     _clients: dict[str, Client] = field(default_factory=dict)
     _calls: dict[Value, Value] = field(default_factory=dict)
+    _unanswered: list[str] = field(default_factory=list)
+    """The nodes of the calls since the last answer."""
+    _has_doubted: bool = False
 
     async def run(self) -> bool:
         """Makes all calls. Returns whether it gave up waiting for data that may be late.
@@ -225,7 +232,25 @@ class FinalReads:
         if done.outcome is Outcome.INFO or not self.reuse:
             await self._clients.pop(node).close()
         self.workload.ended(call, done)
+        if is_answer(done.outcome, done.error):
+            self._unanswered.clear()
+        else:
+            self._unanswered.append(node)
+            await self._doubt_clients(call)
         return done
+
+    async def _doubt_clients(self, call: Call) -> None:
+        """Lets fresh clients take over, if they get an answer that no node gives the usual ones."""
+        fresh = self.fresh
+        if fresh is None or self.is_stuck or self._has_doubted:
+            return
+        if len(self._unanswered) >= LEAST_CALLS and {*self._unanswered} >= {*self.nodes}:
+            self._has_doubted = True
+            if await fresh.take_over(fresh.repetition(call) or fresh.readiness(QUESTION_S)):
+                self._has_doubted = False
+                self._unanswered.clear()
+                self.silent.clear()
+                self.until_ns = self.journal.now() + PATIENCE_NS
 
     async def _ask(self, node: str, call: Call) -> bool:
         """Makes a call at a node. Returns whether the node answered."""

@@ -16,6 +16,7 @@ from harness.core.transactions import TXN
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value
 from harness.core.verdict import IDLE, REMARK, UNJUDGED, Anomaly, CheckResult, Verdict
+from harness.engine.client_evidence import ClientEvidence
 from harness.engine.overload import OVERLOADED, Starvation
 
 OUTAGES = "outages"
@@ -33,12 +34,14 @@ class Outages:
 
     Attributes:
         exit_ns: when a server first exited on its own. The check ``crashes`` judges what follows.
+        clients: when the clients were stuck.
     """
 
     plan: Plan
     faults: Sequence[FaultRecord]
     starvation: Starvation
     exit_ns: int = FOREVER
+    clients: ClientEvidence | None = None
 
     def result(self, services: Sequence[Service]) -> CheckResult:
         """The result of the check. It names the longest outage even if this is no violation."""
@@ -56,7 +59,7 @@ class Outages:
         }
         for outage, service in found:
             limit = self._exceeded(outage, self.starvation)
-            if limit and self._is_certain(outage, service):
+            if limit and self._is_certain(outage, service) and not self._stuck(outage):
                 anomaly = _anomaly(outage, limit)
                 return CheckResult(OUTAGES, Verdict.INVALID, anomaly.sentence, (anomaly,), figures)
         for outage, service in found:
@@ -97,7 +100,9 @@ class Outages:
                 continue
             if recovers and spec.recovery_timeout_s > limit_s:
                 limit_s, flag = spec.recovery_timeout_s, "--recovery-timeout"
-            if until - since - starvation.excused_ns(since, until) > limit_s * SECOND:
+            excused_ns = starvation.excused_ns(since, until)
+            excused_ns += self.clients.excused_ns(outage, since, until) if self.clients else 0
+            if until - since - excused_ns > limit_s * SECOND:
                 return f"{flag} allows {limit_s:g} s"
         return ""
 
@@ -114,8 +119,13 @@ class Outages:
             or any((it.node or "").endswith(OR_PEER) for it in outage.calls)
         )
 
+    def _stuck(self, outage: Outage) -> str:
+        return self.clients.doubt(outage) if self.clients else ""
+
     def _doubt(self, outage: Outage, service: Service) -> str:
         """Why an outage that exceeds its limit is not proven. Empty if it is no sign of a flaw."""
+        if stuck := self._stuck(outage):
+            return stuck
         if self._is_certain(outage, service):
             return f"{OVERLOADED}. Repeat the run on a less busy machine"
         return "" if outage.node else "conflicts or a node without clients may explain this"
@@ -125,6 +135,8 @@ class Outages:
         found = [f"{it.kind} {it.id}" for a, b, it in self._spans() if a < until and since < b][:1]
         if self.starvation.excused_ns(since, until) >= outage.length_ns / 4:
             found.append("an overload of this machine")
+        if self._stuck(outage) or (self.clients and self.clients.excused_ns(outage, since, until)):
+            found.append("a time in which the clients were stuck")
         return f". It overlaps {' and '.join(found)}" if found else ""
 
 

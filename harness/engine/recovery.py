@@ -15,6 +15,7 @@ from harness.core.reference_counts import MAY_EXIT_LATER
 from harness.core.services import possible_jobs
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly, CheckResult, Verdict
+from harness.engine.fresh_clients import FreshClients
 from harness.engine.injection import Injector
 
 LIVENESS = "liveness"
@@ -27,13 +28,15 @@ DIAGNOSIS_S = 3.0
 """How long the engine still waits for a cluster that has refused to let a fault be undone."""
 
 
-async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -> CheckResult:
+async def recover(
+    injector: Injector, limit_s: float, exited: Collection[str], fresh: FreshClients
+) -> CheckResult:
     """Waits until the cluster serves again, and returns the result of the liveness check.
 
     ``exited`` has the nodes whose server had a good reason to exit. They are restarted first.
 
     The result is unknown if the cluster does not serve and the harness failed to undo a fault, or
-    if a system such as Kubernetes may be the cause.
+    if stuck clients or a system such as Kubernetes may be the cause.
     """
     cluster, journal, records = injector.cluster, injector.journal, injector.records.values()
     supervised = cluster.processes if isinstance(cluster.processes, Supervised) else None
@@ -48,9 +51,9 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
         # A system that still refuses has already had the time limit for its recovery.
         wait_s = min(limit_s, DIAGNOSIS_S) if any(it.refused for it in records) else limit_s
         if was_dead:
-            await _await_revival(injector, wait_s, not_back)
+            await _await_revival(injector, fresh, wait_s, not_back)
         else:
-            await injector.target.await_ready(cluster, wait_s)
+            await fresh.await_ready(wait_s)
         await check_alive(cluster, "exited on its own")
         for record in records:
             if record.refused:
@@ -66,7 +69,9 @@ async def recover(injector: Injector, limit_s: float, exited: Collection[str]) -
             excuse = "--recovery-timeout 0 left no time for an answer"
         if excuse:
             return CheckResult(LIVENESS, Verdict.UNKNOWN, f"not serving, but {excuse}: {words}")
-        return await _no_recovery(injector, limit_s, words, failure.unserved)
+        return fresh.evidence.unless_stuck(
+            await _no_recovery(injector, limit_s, words, failure.unserved)
+        )
     waited_ms = round((journal.now() - began_ns) / 1e6)
     return CheckResult(
         checker=LIVENESS,
@@ -83,17 +88,19 @@ async def _late_job(cluster: Cluster) -> str | None:
     return None
 
 
-async def _await_revival(injector: Injector, limit_s: float, not_back: Collection[str]) -> None:
+async def _await_revival(
+    injector: Injector, fresh: FreshClients, limit_s: float, not_back: Collection[str]
+) -> None:
     """Waits for a cluster. If it stays dead, the limit counts from the end of the last fault."""
     ended_ns = max((it.healing_ns or 0 for it in injector.records.values()), default=0)
     left_s = round(limit_s - (injector.journal.now() - ended_ns) / SECOND)
     first_s = min(limit_s, max(left_s, DIAGNOSIS_S))
     try:
-        await injector.target.await_ready(injector.cluster, first_s)
+        await fresh.await_ready(first_s)
     except NodeFailure:
         if first_s == limit_s or await _is_dead(injector.cluster, not_back):
             raise
-        await injector.target.await_ready(injector.cluster, limit_s)
+        await fresh.await_ready(limit_s)
 
 
 async def _is_dead(cluster: Cluster, not_back: Collection[str]) -> bool:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import cycle
 from statistics import median
 
@@ -28,13 +29,15 @@ from harness.core.services import called_nodes
 from harness.core.units import MILLISECOND, SECOND, show_ms
 from harness.core.values import Value, show
 from harness.core.verdict import IDLE, UNJUDGED, Anomaly, CheckResult, Verdict
-from harness.engine.clients import MakeClient, perform
+from harness.engine.clients import perform
+from harness.engine.fresh_clients import Clients, FreshClients, at_any
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.outages import OUTAGES
 from harness.engine.overload import Starvation
 from harness.engine.recovery import LIVENESS
 from harness.engine.scripts import Scripted
+from harness.engine.stalls import Scope
 
 FIRST_PROCESS = 2 * FIRST_FINAL
 PAUSE_S = 0.2
@@ -52,7 +55,7 @@ PROMPT_NS = 50 * MILLISECOND
 class ServesAgain:
     """Tries reads and writes. The time limit for the recovery has run since ``since_ns``."""
 
-    make_client: MakeClient
+    fresh: FreshClients
     injector: Injector
     workload: Workload
     spec: RunSpec
@@ -84,7 +87,14 @@ class ServesAgain:
         until_ns = self.since_ns + self.spec.recovery_timeout_s * SECOND
         calls, rounds = self._calls(service), 0
         while len(nodes) - len(errors) < max(1, len(equals)):
-            if rounds >= LEAST_CALLS and journal.now() > until_ns:
+            is_over = rounds >= LEAST_CALLS and journal.now() > until_ns
+            is_due = rounds and self.fresh.is_due(self.since_ns, self.spec.recovery_timeout_s)
+            if is_over or is_due:
+                question = partial(self._serves, service, [*errors], calls)
+                if await self.fresh.take_over(question, Scope(service.kind, None)):
+                    rounds = 0
+                    is_over = False
+            if is_over:
                 return {it: errors[it] for it in equals if it in errors} or errors
             asked = dict(zip(errors, calls, strict=False))
             if not asked:
@@ -98,6 +108,22 @@ class ServesAgain:
             rounds += 1
             await asyncio.sleep(PAUSE_S if errors else 0)
         return {}
+
+    async def _serves(
+        self, service: Service, nodes: Sequence[str], calls: Iterator[Call], clients: Clients
+    ) -> bool:
+        """Whether enough of the nodes that did not serve the last calls serve these clients."""
+        asked = dict(zip(nodes, calls, strict=False))
+        equals = service.equals(self.injector.records.values())
+        served = {*called_nodes(self.injector.cluster)} - {*nodes}
+
+        async def is_served(node: str) -> bool:
+            done = await self._ask(node, asked[node], clients=clients)
+            if service.is_served(done.outcome, done.error):
+                served.add(node)
+            return len(served) >= max(1, len(equals))
+
+        return await at_any(asked, is_served)
 
     async def _unreadable(self, read: Operation) -> dict[str, str]:
         """Repeats a read for the time of a recovery. Returns the errors if all nodes refuse it.
@@ -130,7 +156,10 @@ class ServesAgain:
             await asyncio.sleep(PAUSE_S)
         # The check ``crashes`` judges a server that has exited meanwhile.
         states = {(await cluster.processes.state(node)).state for node in cluster.nodes}
-        return {} if "gone" in states else errors
+        if "gone" in states:
+            return {}
+        question = self.fresh.repetition(read.call) if errors else None
+        return {} if question and await self.fresh.take_over(question) else errors
 
     def _calls(self, service: Service) -> Iterator[Call]:
         """New calls, because a system may refuse a repeated one. A script has only failed ones."""
@@ -153,12 +182,14 @@ class ServesAgain:
                 skipped += 1
                 self.workload.ended(call, Completion(Outcome.FAIL, error="not sent"))
 
-    async def _ask(self, node: str, call: Call, journal: Journal | None = None) -> Completion:
+    async def _ask(
+        self, node: str, call: Call, journal: Journal | None = None, clients: Clients | None = None
+    ) -> Completion:
         if call.function.changes:
             self._changed.add(call.key)
         self._tried += 1
         process = FIRST_PROCESS + self._tried
-        client = self.make_client(self.injector.cluster, node, process)
+        client = (clients or self.fresh.usual).make(self.injector.cluster, node, process)
         try:
             timeout_s = self.spec.operation_timeout_s
             done = await perform(journal or Journal(), client, process, node, call, timeout_s)
@@ -186,7 +217,9 @@ class ServesAgain:
             unserved=kind,
         )
         result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,), figures)
-        return self.starvation.unless_starved(result, self.since_ns, now)
+        return self.starvation.unless_starved(
+            self.fresh.evidence.unless_stuck(result), self.since_ns, now
+        )
 
 
 def in_hindsight(result: CheckResult, record: RunRecord) -> CheckResult:

@@ -11,17 +11,21 @@ import socket
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
+from functools import partial
+from math import inf
 from multiprocessing.connection import Connection
 from operator import attrgetter, methodcaller
 from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
+from harness.core.client_watch import Blockage, ClientWatch
 from harness.core.cluster import Cluster
-from harness.core.errors import HarnessError
+from harness.core.errors import Failed, HarnessError
 from harness.core.operations import Call, Completion
-from harness.core.protocols import Client
+from harness.core.operators import MEMBERS
+from harness.core.protocols import Client, NodeStatus
 from harness.core.values import Value
 from harness.runs.plan.system import System
 from harness.runtime.client_names import Names, resolving
@@ -29,7 +33,7 @@ from harness.runtime.client_processes import SetUp
 from harness.runtime.messages import Messages
 from harness.target.adapters.custom.connections import watch_libraries
 from harness.target.adapters.custom.shared_core import OF_PROCESS
-from harness.target.adapters.custom.target import CustomTarget
+from harness.target.adapters.custom.target import CustomTarget, Progress
 
 Name: TypeAlias = tuple[int, str, int]
 
@@ -44,6 +48,7 @@ class _Cluster:
         self.request = SimpleNamespace(
             target=SimpleNamespace(node_services=set_up.plan.spec.services)
         )
+        self.processes = SimpleNamespace(state=self._state)
         self._harness, self._lock = harness, threading.Lock()
 
     def ask(self, question: Callable[[Cluster], object]) -> Any:
@@ -64,6 +69,23 @@ class _Cluster:
 
     def address(self, node: str, port: int) -> Any:
         return self.ask(methodcaller("address", node, port))
+
+    async def _state(self, node: str) -> Any:
+        return self.ask(partial(_state_of, node))
+
+    def report(self, blockage: Blockage) -> None:
+        """Tells the harness that clients are stuck."""
+        with suppress(EOFError, OSError):  # The harness is ending this process.
+            self.ask(partial(_add_to_watch, blockage))
+
+
+def _state_of(node: str, cluster: Cluster) -> object:
+    return cluster.processes.state(node)
+
+
+def _add_to_watch(blockage: Blockage, _cluster: Cluster) -> None:
+    if watch := ClientWatch.current():
+        watch.add(blockage)
 
 
 class _Names(Mapping[str, Sequence[str]]):
@@ -91,8 +113,9 @@ class _Clients:
     _target: CustomTarget
     _cluster: Cluster
 
-    def __init__(self, questions: Connection) -> None:
+    def __init__(self, questions: Connection, watch: ClientWatch) -> None:
         self._questions = questions
+        self._watch = watch
         self._ended = asyncio.Event()
         self._messages = Messages(self._receive, self._ended.set)
         self._held = AsyncExitStack()
@@ -112,7 +135,7 @@ class _Clients:
     async def _answer(self, number: int, method: str, arguments: Sequence[object]) -> None:
         try:
             answer = await getattr(self, method)(*arguments)
-        except HarnessError as error:
+        except (HarnessError, Failed) as error:
             answer = error
         except (Exception, asyncio.CancelledError):
             answer = RuntimeError(f"in a client process: {traceback.format_exc()}")
@@ -122,6 +145,9 @@ class _Clients:
     async def set_up(self, set_up: SetUp, place: int) -> None:
         OF_PROCESS.offset = os.getppid() + place
         plan, cluster = set_up.plan, _Cluster(set_up, self._questions)
+        self._watch.timeout_s = plan.spec.operation_timeout_s
+        self._watch.report = cluster.report
+        self._watch.use_running_loop()
         if set_up.host_network is not None:
             watch_libraries(set_up.host_network)
             with socket.socket() as inside:
@@ -130,6 +156,20 @@ class _Clients:
         self._target, self._cluster = cast(CustomTarget, system.target), cast(Cluster, cluster)
         self._target.learned = set_up.learned
         self._held.push_async_callback(self._target.release_resources, self._cluster)
+
+    async def resume(self, progress: Progress) -> None:
+        await self._target.resume(self._cluster, progress)
+
+    async def await_ready(self, limit_s: float) -> None:
+        await self._target.await_ready(self._cluster, limit_s)
+
+    async def statuses(self, timeout_s: float) -> Mapping[str, NodeStatus]:
+        return await self._target._statuses(self._cluster, timeout_s)
+
+    async def act(self, at: str, action: str, node: str | None) -> object:
+        answer = await self._target.operator_actions.call(self._cluster, at, action, node)
+        # Other objects may belong to the driver, and only their text is used.
+        return answer if action == MEMBERS or isinstance(answer, int | None) else str(answer)
 
     async def connect(self, homes: tuple[str, ...]) -> None:
         await self._target.connect_clients(self._cluster, homes)
@@ -157,4 +197,5 @@ def main(requests: int, questions: int) -> None:
     """Serves the harness. The arguments are the descriptors of two sockets."""
     for descriptor in (requests, questions):
         os.set_inheritable(descriptor, False)
-    asyncio.run(_Clients(Connection(questions)).serve(socket.socket(fileno=requests)))
+    with (watch := ClientWatch(inf)).watching():
+        asyncio.run(_Clients(Connection(questions), watch).serve(socket.socket(fileno=requests)))

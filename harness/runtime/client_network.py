@@ -16,7 +16,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
@@ -57,11 +57,15 @@ def addresses_of_clients() -> set[str]:
 
 @dataclass(frozen=True, slots=True)
 class ClientNetwork:
-    """The network of the clients. Everything that ``loop`` runs or starts is in it."""
+    """The network of the clients. Everything that ``loop`` or ``spare`` runs or starts is in it.
+
+    ``spare`` has a thread without clients, so it also works when a driver blocks the loop.
+    """
 
     agent: Agent
     channel: socket.socket
     loop: asyncio.AbstractEventLoop
+    spare: Executor
     names: dict[str, Sequence[str]] = field(default_factory=dict)
 
     def new_socket(self) -> socket.socket:
@@ -90,6 +94,7 @@ async def entered(
     started: Future[asyncio.AbstractEventLoop] = Future()
     started.set_running_or_notify_cancel()
     stop: Future[None] = Future()
+    spare = ThreadPoolExecutor(1, "spare in the clients' network")
     control, supervisor = _start_supervisor()
 
     async def serve() -> None:
@@ -102,17 +107,19 @@ async def entered(
         except OSError as error:
             started.set_exception(error)
         else:
+            spare.submit(lambda: None)  # This starts its thread, which inherits the network.
             asyncio.run(serve())
 
     def join() -> None:
         thread.join(_END_S)
+        spare.shutdown()
         supervisor.join(_SUPERVISOR_END_S)
 
     thread = threading.Thread(target=run, name="clients' network", daemon=True)
     thread.start()
     try:
         try:
-            network = ClientNetwork(agent, channel, await asyncio.wrap_future(started))
+            network = ClientNetwork(agent, channel, await asyncio.wrap_future(started), spare)
         except OSError as error:
             say(f"clients reach the nodes only at node.address(): {error.strerror}")
             network = None

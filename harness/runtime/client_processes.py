@@ -8,11 +8,13 @@ process has no data that could be lost. Its program is :mod:`harness.runs.client
 from __future__ import annotations
 
 import asyncio
+import inspect
 import socket
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from multiprocessing.connection import Connection, Pipe
 from typing import Any
@@ -20,7 +22,7 @@ from typing import Any
 from harness.core.children import Child
 from harness.core.cluster import Cluster, client_loop
 from harness.core.errors import EnvironmentFailure
-from harness.core.operations import Call, Completion
+from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Client
 from harness.core.sockets import network_of
@@ -51,6 +53,13 @@ class SetUp:
     hidden: frozenset[str] | None
     host_network: bytes | None
 
+    @classmethod
+    def of(cls, cluster: Cluster, plan: Plan, learned: object) -> SetUp:
+        """The set-up for clients of a cluster."""
+        with socket.socket() as made:
+            host_network = network_of(made) if client_loop(cluster) else None
+        return cls(plan, learned, cluster.runtime, getattr(cluster, "hidden", None), host_network)
+
 
 @asynccontextmanager
 async def client_processes(
@@ -61,28 +70,42 @@ async def client_processes(
     Raises:
         EnvironmentFailure: a process does not start.
     """
-    with socket.socket() as made:
-        host_network = network_of(made) if client_loop(cluster) else None
-    set_up = SetUp(plan, learned, cluster.runtime, getattr(cluster, "hidden", None), host_network)
-    processes, keys, homes = [_Process(cluster) for _ in range(number)], count(), plan.clients
+    set_up = SetUp.of(cluster, plan, learned)
+    processes = [ClientProcess(cluster) for _ in range(number)]
+    homes = plan.clients
 
     def client(_cluster: Cluster, node: str, process: int) -> Client:
         thread = process % len(homes)
-        return _Client(processes[thread % number], (next(keys), node, process))
+        return processes[thread % number].client(cluster, node, process)
+
+    async def start(place: int) -> None:
+        try:
+            await processes[place].start(set_up, place)
+        except OSError as error:
+            raise EnvironmentFailure(f"{not_started(error)}. Pass --client-processes 1.") from None
+        # Each client has a time limit there, but a coroutine that blocks keeps it from working.
+        with suppress(TimeoutError):
+            connected = processes[place].request("connect", homes[place::number])
+            await asyncio.wait_for(connected, plan.spec.ready_timeout_s)
 
     async def end() -> None:
         await asyncio.gather(*(it.end() for it in processes))
 
     try:
         async with task_group() as group:
-            for place, process in enumerate(processes):
-                group.create_task(process.start(set_up, place, homes[place::number]))
+            for place in range(number):
+                group.create_task(start(place))
         yield client
     finally:
         await shielded(end())
 
 
-class _Process:
+def not_started(error: OSError) -> str:
+    """Describes an error of :meth:`ClientProcess.start`."""
+    return f"A client process does not start: {error.strerror or 'it exceeded --ready-timeout'}"
+
+
+class ClientProcess:
     """A process with clients. Each request names one of its methods, and gets one answer."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -91,22 +114,19 @@ class _Process:
         self._numbers = count()
         self._open: dict[int, asyncio.Future[Any]] = {}
         self._held = AsyncExitStack()
+        self._replies: set[asyncio.Task[None]] = set()
         self._is_lost = False
+        self.was_ended = False
 
-    async def start(self, set_up: SetUp, place: int, homes: tuple[str, ...]) -> None:
-        """Returns when a client has connected to each of the nodes ``homes``."""
-        limit_s = set_up.plan.spec.ready_timeout_s
-        try:
-            await shielded(self._launch())
-            await asyncio.wait_for(self.request("set_up", set_up, place), limit_s)
-        except OSError as error:
-            why = error.strerror or f"it took more than {limit_s:g} s"
-            raise EnvironmentFailure(
-                f"A client process does not start: {why}. Pass --client-processes 1."
-            ) from None
-        # Each client has a time limit there, but a coroutine that blocks keeps it from working.
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self.request("connect", homes), limit_s)
+    async def start(self, set_up: SetUp, place: int = 0) -> None:
+        """Returns when the process has its target. Raises OSError if it does not start in time."""
+        await shielded(self._launch())
+        made = self.request("set_up", set_up, place)
+        await asyncio.wait_for(made, set_up.plan.spec.ready_timeout_s)
+
+    def client(self, _cluster: Cluster, node: str, process: int) -> Client:
+        """Like :meth:`Target.client`."""
+        return _Client(self, (next(self._numbers), node, process))
 
     async def _launch(self) -> None:
         loop = asyncio.get_running_loop()
@@ -115,9 +135,9 @@ class _Process:
         with theirs, asking:
             await self._messages.open(ours)
             # A process is in the network of the thread that starts it.
-            spawn = _spawn(theirs.fileno(), asking.fileno())
-            started = asyncio.run_coroutine_threadsafe(spawn, client_loop(self._cluster) or loop)
-            child = await asyncio.wrap_future(started)
+            network = getattr(self._cluster, "client_network", None)
+            spawn = partial(_spawn, theirs.fileno(), asking.fileno())
+            child = await loop.run_in_executor(network.spare, spawn) if network else spawn()
             self._held.push_async_callback(child.stop, CLOSE_S)
         loop.add_reader(questions, self._tell, questions)
         self._held.callback(loop.remove_reader, questions)
@@ -133,7 +153,10 @@ class _Process:
 
     async def end(self) -> None:
         """Ends the process, and those that its clients have started."""
+        self.was_ended = True
         self._messages.close()
+        for reply in self._replies:
+            reply.cancel()
         await self._held.aclose()
 
     def _answered(self, number: int, answer: object) -> None:
@@ -153,17 +176,24 @@ class _Process:
     def _tell(self, questions: Connection) -> None:
         """Answers a question about the cluster. The question is a function that gets it."""
         try:
-            question = questions.recv()
-            try:
-                answer = question(self._cluster)
-            except Exception as error:  # the client gets it, as it would in this process
-                answer = error
-            questions.send(answer)
+            reply = asyncio.create_task(self._reply(questions, questions.recv()))
         except (EOFError, OSError):
             asyncio.get_running_loop().remove_reader(questions)
+        else:
+            self._replies.add(reply)
+            reply.add_done_callback(self._replies.discard)
+
+    async def _reply(self, questions: Connection, question: Callable[[Cluster], object]) -> None:
+        try:
+            answer = question(self._cluster)
+            answer = await answer if inspect.isawaitable(answer) else answer
+        except Exception as error:  # the client gets it, as it would in this process
+            answer = error
+        with suppress(OSError):
+            questions.send(answer)
 
 
-async def _spawn(*descriptors: int) -> Child:
+def _spawn(*descriptors: int) -> Child:
     command = [sys.executable, "-u", "-c", _PROGRAM, *map(str, (*descriptors, *sys.path))]
     return Child(command, stdout=None, stderr=None, pass_fds=descriptors)
 
@@ -172,12 +202,17 @@ async def _spawn(*descriptors: int) -> Child:
 class _Client:
     """Stands for a client in another process. ``name`` is a unique key, its node and process."""
 
-    process: _Process
+    process: ClientProcess
     name: tuple[int, str, int]
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         parts = call.f, call.key, call.value
-        done: Completion = await self.process.request("invoke", self.name, parts, timeout_s)
+        try:
+            done: Completion = await self.process.request("invoke", self.name, parts, timeout_s)
+        except EnvironmentFailure:
+            if not self.process.was_ended:
+                raise
+            return Completion(Outcome.INFO, error="fresh clients have taken over")
         return done
 
     async def close(self) -> None:

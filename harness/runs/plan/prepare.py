@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import cast
@@ -24,7 +25,9 @@ from harness.core.traits import NemesisTraits, TargetTraits, WorkloadTraits
 from harness.engine import PreparedRun
 from harness.engine.clients import MakeClient
 from harness.engine.failovers import as_it_happened
+from harness.engine.fresh_clients import Clients, StartClients
 from harness.engine.large_values import LargeValues
+from harness.engine.replaced_clients import ReplaceableClient
 from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
@@ -40,7 +43,7 @@ from harness.runs.plan.services import as_found
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
-from harness.target.adapters.custom.target import CustomTarget
+from harness.target.adapters.custom.target import CustomTarget, Progress
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,10 +55,30 @@ class SystemRun(PreparedRun):
     is_stored: bool = False
     """Whether the plan is that of an earlier run."""
     _elsewhere: list[MakeClient] = field(default_factory=list, init=False)
-    """Makes clients in other processes, while these run."""
+    """Makes clients in other processes, while these run. The last function is the current one."""
+    _progress: list[Progress] = field(default_factory=list, init=False)
+    """What the target had done when the load began."""
+    _keys: int = field(default_factory=partial(secrets.randbits, 64), init=False)
 
     def client(self, cluster: Cluster, node: str, process: int) -> Client:
         return self._clients(cluster, node, process)
+
+    def fresh_clients(self) -> StartClients | None:
+        has_driver = isinstance(self.target, CustomTarget) and not self.plan.spec.is_embedded
+        return self._fresh_clients if has_driver else None
+
+    @asynccontextmanager
+    async def _fresh_clients(self, cluster: Cluster) -> AsyncIterator[Clients]:
+        from harness.runs.plan.fresh_process import FreshProcess  # Few runs need it.
+
+        async with aclosing(FreshProcess(cast(CustomTarget, self.target), cluster)) as fresh:
+            await fresh.start(self.plan, self._progress[-1])
+
+            def take_over() -> None:
+                self._elsewhere.append(fresh.client)
+                fresh.take_over()
+
+            yield Clients(self._wrapped(fresh.client), fresh.await_ready, take_over)
 
     def as_started(self) -> SystemRun:
         old, target = self.plan, cast(CustomTarget, self.target)
@@ -88,10 +111,16 @@ class SystemRun(PreparedRun):
 
     @cached_property
     def _clients(self) -> MakeClient:
-        def make(cluster: Cluster, node: str, process: int) -> Client:
-            return next(iter(self._elsewhere), self.target.client)(cluster, node, process)
+        def current() -> MakeClient:
+            return self._elsewhere[-1] if self._elsewhere else self.target.client
 
-        wrapped, spec = self.system.wrapped(make), self.plan.spec
+        def make(cluster: Cluster, node: str, process: int) -> Client:
+            return current()(cluster, node, process)
+
+        return self._wrapped(partial(ReplaceableClient, current) if self.fresh_clients() else make)
+
+    def _wrapped(self, make: MakeClient) -> MakeClient:
+        wrapped, spec = self.system.wrapped(make, self._keys), self.plan.spec
         if spec.dataset != LARGE or not WorkloadTraits.of(workload_kind(spec)).has_payloads:
             return wrapped
         # A client program names its type of values only after its start.
@@ -99,19 +128,19 @@ class SystemRun(PreparedRun):
 
     @asynccontextmanager
     async def connected(self, cluster: Cluster) -> AsyncIterator[None]:
-        if self.processes == 1:
-            async with super().connected(cluster):
-                yield
-            return
-        from harness.runtime.client_processes import client_processes  # Few runs need it.
+        if isinstance(self.target, CustomTarget):
+            self._progress.append(self.target.progress())
+        async with AsyncExitStack() as held:
+            held.callback(self._elsewhere.clear)
+            if self.processes == 1:
+                await held.enter_async_context(super().connected(cluster))
+            else:
+                from harness.runtime.client_processes import client_processes  # Few runs need it.
 
-        learned = cast(CustomTarget, self.target).learned
-        async with client_processes(cluster, self.plan, learned, self.processes) as client:
-            self._elsewhere.append(client)
-            try:
-                yield
-            finally:
-                self._elsewhere.clear()
+                learned = cast(CustomTarget, self.target).learned
+                processes = client_processes(cluster, self.plan, learned, self.processes)
+                self._elsewhere.append(await held.enter_async_context(processes))
+            yield
 
 
 def _payloads(spec: RunSpec, target: Target) -> Payloads | None:

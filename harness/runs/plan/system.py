@@ -226,8 +226,8 @@ class System(Hosting):
         """Whether the system may hold the data of an earlier run with the same seed."""
         return (self.servers.are_external or self.servers.outlive_run) and not self._restores_disks
 
-    def wrapped(self, make: MakeClient) -> MakeClient:
-        """Adds to a target's clients what these servers need. Each call chooses new keys."""
+    def wrapped(self, make: MakeClient, keys: int | None = None) -> MakeClient:
+        """Adds to a target's clients what these servers need. ``keys`` is a seed for their keys."""
         if self.application and self.application.rules and self.client is ClientKind.PROGRAM:
             make = with_rules(make, self.application)
         if self.servers.are_external:
@@ -235,7 +235,7 @@ class System(Hosting):
         # The system may still hold the data of an earlier run. The SQL client has its own table.
         is_used = self.servers.are_external or self.servers.outlive_run
         has_own_table = self.client is ClientKind.SQL and not self.application
-        seed = self.spec.seed if self._restores_disks else None
+        seed = self.spec.seed if self._restores_disks else keys
         return with_fresh_keys(make, seed) if is_used and not has_own_table else make
 
     # -- runtime and nodes ----------------------------------------------------------------------

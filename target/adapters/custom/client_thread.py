@@ -12,6 +12,8 @@ from contextlib import suppress
 from typing import Any, TypeAlias
 from weakref import WeakKeyDictionary
 
+from harness.core.client_watch import ClientWatch
+from harness.core.live_threads import Interrupted
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.shared_core import OF_PROCESS
 
@@ -65,15 +67,23 @@ class ClientThread:
         name, loop = f"client of {node.name}", node.loop
         self.shares_core = True
         """False if the database runs in this thread, because its races need several cores."""
-        self._has_run = False
         self._work: queue.SimpleQueue[_Work | None] = queue.SimpleQueue()
-        thread = threading.Thread(target=self._serve, name=name, daemon=True)
+        self._given = 0
+        self._finished = 0
+        thread = self._thread = threading.Thread(target=self._serve, name=name, daemon=True)
+        self._watch = ClientWatch.current()
+        if self._watch is not None:
+            self._watch.add_thread(thread)
         if loop is None:
             thread.start()
         else:
             loop.call_soon_threadsafe(thread.start)
 
     def _serve(self) -> None:
+        with suppress(Interrupted):  # It came just after the end of the function.
+            self._run_functions()
+
+    def _run_functions(self) -> None:
         for context, act, args, done, answers, core in iter(self._work.get, None):
             OF_PROCESS.move_thread(core, batch=True)
             result, error = None, None
@@ -81,6 +91,7 @@ class ClientThread:
                 result = context.run(act, *args)
             except BaseException as raised:
                 error = _usable(raised)
+            self._finished += 1
             if not done.cancelled():
                 answers.put(done, result, error)
 
@@ -90,10 +101,16 @@ class ClientThread:
         answers = _answers.get(loop) or _answers.setdefault(loop, _Answers())
         done = loop.create_future()
         # The first function connects, and threads that it starts would inherit the core.
-        core = OF_PROCESS.join() if self._has_run and self.shares_core else None
-        self._has_run = True
+        core = OF_PROCESS.join() if self._given and self.shares_core else None
+        self._given += 1
+        number = self._given
         self._work.put((contextvars.copy_context(), act, args, done, answers, core))
-        return await done
+        try:
+            return await done
+        except asyncio.CancelledError:
+            if self._watch is not None:
+                self._watch.add_overdue(self._thread, lambda: self._finished >= number)
+            raise
 
     def end(self) -> None:
         """Ends the thread after the current function. The caller may use all cores again."""

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.core import logs
 from harness.core.cluster import Cluster, Place, ServerSpec
@@ -33,6 +33,12 @@ from harness.target.adapters.custom.client_settings import (
     settings_of_class,
     settings_of_program,
     takes_text,
+)
+from harness.target.adapters.custom.client_variables import (
+    Variables,
+    after_set_up,
+    assign,
+    variables_in,
 )
 from harness.target.adapters.custom.command_line import (
     check_placeholders,
@@ -111,6 +117,13 @@ _NOT_FOUND = re.compile(r"\b404\b|KeyError|not ?found", re.IGNORECASE)
 """Matches errors with which many systems and clients answer if a key has no value."""
 
 
+class Progress(NamedTuple):
+    """The variables of the client's file, and the number of leaders."""
+
+    variables: Variables
+    shards: int
+
+
 class CustomTarget:
     """Your own system: --client calls it, and --compose, --containers or --server provides its
     nodes."""
@@ -164,8 +177,10 @@ class CustomTarget:
         self._exits = 0
         self._shards = Shards()
         self._settings_answer: Completion | None = None
+        self._variables: Variables = {}
         if isinstance(self._client, type):
             add_user_class(self._client)
+            self._variables = variables_in(self._client)
             watch_libraries()
             # Without a workload, the client may have only methods of its own.
             needed = options.workload or has_operations(self._client)
@@ -264,6 +279,26 @@ class CustomTarget:
             return program_client_class(options)(self._client, cluster, node, options, self._pool)
         own, pauses = self._node(cluster, node), Pauses.of(options, process)
         return UserClient(self._client, own, self._tokens, options.model, pauses, self._errors)
+
+    def progress(self) -> Progress:
+        """What a copy of this target needs to take over. Call it before the first fault."""
+        variables = after_set_up(self._variables, variables_in(self._client))
+        return Progress(variables, self._shards.count)
+
+    async def resume(self, cluster: Cluster, progress: Progress) -> None:
+        """Lets this copy continue with a cluster that the original has set up."""
+        assign(progress.variables)
+        self._shards.count = progress.shards
+        self._needs_set_up = False
+        self._errors.has_started = True
+        if isinstance(self._client, str):  # The start of a program is not part of a call.
+            await self._ask_settings(cluster)
+            await self._start_programs(cluster)
+
+    def end_programs(self) -> None:
+        """Ends the client programs that are shared or spare, because they may spin."""
+        self._shared.kill()
+        self._pool.end_spares()
 
     def reseed(self, seed: int) -> None:
         """Gives later clients another seed, because runs can share a set-up."""

@@ -23,7 +23,9 @@ from socket import gaierror
 from typing import Any
 
 from harness.core import logs
+from harness.core.client_watch import ClientWatch
 from harness.core.errors import Failed, UsageError
+from harness.core.live_threads import Interrupted
 from harness.core.operations import (
     MISMATCH,
     Call,
@@ -293,11 +295,15 @@ class Instance(Closing):
     async def _run(self, act: Callable[[], Any], spare: ClientThread | None = None) -> Any:
         thread = self._thread or spare
         if thread is None:
-            return await on_loop(self._node.loop, lambda: result_of(act))
+            return await on_loop(self._loop(), lambda: result_of(act))
         answer = await thread.run(act)
         if type(answer) in _DATA or not inspect.isawaitable(answer):
             return answer
-        return await on_loop(self._node.loop, lambda: result_of(lambda: answer))
+        return await on_loop(self._loop(), lambda: result_of(lambda: answer))
+
+    def _loop(self) -> asyncio.AbstractEventLoop | None:
+        watch = ClientWatch.current()
+        return self._node.loop if watch is None else watch.watched_loop(self._node.loop)
 
     async def close(self) -> None:
         """Waits for the current method, calls the object's ``close``, and ends the thread.
@@ -333,7 +339,7 @@ async def result_of(act: Callable[[], Any]) -> Any:
     try:
         answer = act()
         return await answer if inspect.isawaitable(answer) else answer
-    except (SystemExit, asyncio.CancelledError) as error:
+    except (SystemExit, Interrupted, asyncio.CancelledError) as error:
         task = asyncio.current_task()
         if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
             raise

@@ -22,7 +22,7 @@ from harness.sql.script import REPLICA, Script
 from harness.sql.variety import NAMES, SHORT_KEYS, Variety
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.entry import Trials
-from harness.target.adapters.custom.target import LEADER_S, CustomTarget
+from harness.target.adapters.custom.target import LEADER_S, CustomTarget, Progress
 from harness.target.adapters.readiness import FIRST_POLL_S, await_ready, log_tail, running_nodes
 from harness.target.adapters.sql.calls import FUNCTIONS
 from harness.target.adapters.sql.client import Database, SqlClient
@@ -96,6 +96,11 @@ class SqlTarget(CustomTarget):
         super().reseed(seed)
         self._database.options = replace(self._database.options, seed=seed)
         self._database.variety = replace(self._database.variety, seed=seed)
+
+    async def resume(self, cluster: Cluster, progress: Progress) -> None:
+        await super().resume(cluster, progress)
+        self._has_table = True
+        self._has_started = True
 
     def forget_set_up(self, forget: bool = True) -> None:
         super().forget_set_up(forget)

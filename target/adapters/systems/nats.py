@@ -17,6 +17,7 @@ from harness.core.programs import Program
 from harness.core.protocols import TargetOptions
 from harness.target.adapters.custom.client_node import Node
 from harness.target.adapters.custom.target import CustomTarget
+from harness.target.adapters.custom.user_client import Instance
 from harness.target.adapters.readiness import POLL_S, await_ready, log_tail
 from harness.target.adapters.systems.builds import installed_or
 
@@ -267,13 +268,13 @@ class Nats(CustomTarget):
         """Creates the bucket, and waits until all nodes serve it."""
 
         async def problem() -> str:
-            client = self.caller(Node(cluster.nodes[0], cluster))
             try:
-                await client.create()
+                # An instance keeps the driver off the engine's event loop, which it could block.
+                async with Instance(self.caller, Node(cluster.nodes[0], cluster)) as client:
+                    await client.make()
+                    await client.ask("create")
             except Exception as error:
                 return f"no bucket: {_words(error)}{log_tail(cluster, cluster.nodes[0])}"
-            finally:
-                await client.close()
             return ""
 
         await await_ready(problem, timeout_s)

@@ -1,0 +1,270 @@
+"""Notices when the user's clients are stuck, and interrupts those that spin.
+
+Clients run in threads and on event loops of the harness's process. A driver that spins there slows
+all of them down, and later runs too. A thread is only interrupted when no caller waits for it any
+more, so an interruption never changes the outcome of a call.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures.thread
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from enum import Enum
+from functools import cache, wraps
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from harness.core.live_threads import (
+    Frame,
+    Interrupted,
+    cpu_s,
+    interrupt,
+    show_stack,
+    stack_of,
+    waits_for_input,
+)
+
+TICK_S = 0.25
+BLOCKED_TICKS, OVERDUE_TICKS = 8, 4
+"""For how long an event loop may not respond, and a thread may continue a call that has timed out.
+
+The watch counts its own ticks, because a busy machine delays them as well.
+"""
+SPIN_S = 0.5
+"""A stuck thread spins if it has used this much processor time."""
+INTERRUPTIONS = 3
+"""After this number of interruptions without an effect, a thread sleeps forever."""
+BUSY_S = 0.005
+"""A thread is busy if it uses this much processor time in each tick, although it shares a core."""
+
+
+class Stuck(Enum):
+    """The ways in which clients are stuck, from the most telling one."""
+
+    LOOP = "the clients' event loop was blocked"
+    SPINS = "a client's thread was spinning"
+    WAITS = "a client's thread was blocked"
+    READS = "a client's thread was waiting for an answer"
+
+
+@dataclass(frozen=True, slots=True)
+class Blockage:
+    """A stuck thread. The times are nanoseconds of the monotonic clock, which processes share."""
+
+    how: Stuck
+    stack: tuple[Frame, ...]
+    since_ns: int
+    until_ns: int
+
+    def __str__(self) -> str:
+        return f"{self.how.value} in {show_stack(self.stack)}"
+
+
+@dataclass(slots=True)
+class _Suspect:
+    """A thread that has not finished some work yet."""
+
+    thread: threading.Thread
+    is_finished: Callable[[], bool]
+    has_loop: bool = False
+    since_ns: int = field(default_factory=time.monotonic_ns)
+    ticks: int = 0
+    began_cpu_s: float = 0.0
+    interruptions: int = 0
+
+
+_current: ContextVar[ClientWatch | None] = ContextVar("client watch", default=None)
+_owners: WeakKeyDictionary[threading.Thread, ClientWatch] = WeakKeyDictionary()
+"""The threads of clients, and those that these have started."""
+
+
+class ClientWatch:
+    """Watches the clients of one run.
+
+    Attributes:
+        timeout_s: after this time, no caller waits for a call any more.
+        report: gets each new state of a blockage, in the thread of the watch.
+    """
+
+    def __init__(self, timeout_s: float) -> None:
+        self.timeout_s = timeout_s
+        self._blockages: dict[int, Blockage] = {}
+        self.report: Callable[[Blockage], object] = self.add
+        self._loops: dict[asyncio.AbstractEventLoop, threading.Thread | None] = {}
+        self._own_loop: asyncio.AbstractEventLoop | None = None
+        self._stop_own_loop: concurrent.futures.Future[None] = concurrent.futures.Future()
+        self._suspects: dict[threading.Thread, _Suspect] = {}
+        self._ended = threading.Event()
+
+    @staticmethod
+    def current() -> ClientWatch | None:
+        """The watch of the run that this task belongs to, if any."""
+        return _current.get()
+
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        """Watches the clients that the block creates."""
+        _follow_new_threads()
+        token = _current.set(self)
+        threading.Thread(target=self._watch, name="client watch", daemon=True).start()
+        try:
+            yield
+        finally:
+            _current.reset(token)
+            self._stop_own_loop.set_result(None)
+            self._ended.set()
+            for thread in self._threads():
+                # Python's exit waits for the workers of all pools, even if they are daemons.
+                concurrent.futures.thread._threads_queues.pop(thread, None)  # type: ignore[attr-defined]
+
+    def add(self, blockage: Blockage) -> None:
+        """Takes a blockage, which may be that of another process."""
+        self._blockages[blockage.since_ns] = blockage
+
+    def blockages(self) -> list[Blockage]:
+        """The last state of each blockage. The most telling ones are first."""
+        return sorted(self._blockages.copy().values(), key=lambda one: [*Stuck].index(one.how))
+
+    def watched_loop(self, loop: asyncio.AbstractEventLoop | None) -> asyncio.AbstractEventLoop:
+        """Watches the clients' event loop. Starts one if they have none.
+
+        On the engine's own loop, a coroutine that blocks would stop the whole run.
+        """
+        if loop is None:
+            loop = self._own_loop = self._own_loop or self._start_loop()
+        if loop not in self._loops:
+            self._loops[loop] = None
+            with suppress(RuntimeError):  # The cluster has ended.
+                loop.call_soon_threadsafe(self._enter, loop)
+        return loop
+
+    def use_running_loop(self) -> None:
+        """Gives the running loop to the clients, in a process that has no engine."""
+        self._own_loop = asyncio.get_running_loop()
+
+    def add_thread(self, thread: threading.Thread) -> None:
+        """Takes a thread in which a client works."""
+        _owners[thread] = self
+
+    def add_overdue(self, thread: threading.Thread, is_finished: Callable[[], bool]) -> None:
+        """Takes a thread whose caller has stopped waiting."""
+        self._suspects.setdefault(thread, _Suspect(thread, is_finished))
+
+    def _start_loop(self) -> asyncio.AbstractEventLoop:
+        loop = asyncio.new_event_loop()
+
+        async def serve() -> None:
+            await asyncio.wrap_future(self._stop_own_loop)
+
+        def run() -> None:
+            with asyncio.Runner(loop_factory=lambda: loop) as runner:
+                asyncio.set_event_loop(loop)
+                runner.run(serve())
+
+        threading.Thread(target=run, name="clients' loop", daemon=True).start()
+        return loop
+
+    def _enter(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loops[loop] = threading.current_thread()
+        self.add_thread(threading.current_thread())
+        loop.set_exception_handler(_unless_interrupted)
+
+    def _threads(self) -> list[threading.Thread]:
+        return [thread for thread in threading.enumerate() if _owners.get(thread) is self]
+
+    def _watch(self) -> None:
+        while not self._ended.wait(TICK_S):
+            self._ping_loops()
+            self._examine_suspects()
+        self._stop_busy_threads()
+
+    def _ping_loops(self) -> None:
+        for loop, thread in self._loops.copy().items():
+            suspect = self._suspects.get(thread) if thread else None
+            if thread and (suspect is None or suspect.is_finished()):
+                answered = threading.Event()
+                with suppress(RuntimeError):  # The loop is closed.
+                    loop.call_soon_threadsafe(answered.set)
+                    self._suspects[thread] = _Suspect(thread, answered.is_set, has_loop=True)
+
+    def _examine_suspects(self) -> None:
+        for thread, suspect in self._suspects.copy().items():
+            if suspect.is_finished() or not thread.is_alive():
+                del self._suspects[thread]
+                continue
+            suspect.ticks += 1
+            if suspect.ticks == 1:
+                suspect.began_cpu_s = cpu_s(thread)
+            if suspect.ticks >= (BLOCKED_TICKS if suspect.has_loop else OVERDUE_TICKS):
+                self._examine(suspect)
+
+    def _examine(self, suspect: _Suspect) -> None:
+        thread = suspect.thread
+        spins = cpu_s(thread) - suspect.began_cpu_s >= SPIN_S
+        if not (suspect.has_loop or spins or suspect.ticks == OVERDUE_TICKS):
+            return
+        stack = stack_of(thread)
+        if not stack or _is_importing(stack):
+            return
+        if suspect.has_loop:
+            how = Stuck.LOOP
+        elif spins:
+            how = Stuck.SPINS
+        else:
+            how = Stuck.READS if waits_for_input(thread) else Stuck.WAITS
+        if not suspect.interruptions or suspect.has_loop:
+            self.report(Blockage(how, stack, suspect.since_ns, time.monotonic_ns()))
+        is_awaited = suspect.has_loop and suspect.ticks * TICK_S < self.timeout_s
+        if spins and not is_awaited and not suspect.is_finished():
+            interrupt(thread, for_good=suspect.interruptions >= INTERRUPTIONS)
+            suspect.interruptions += 1
+            suspect.began_cpu_s = cpu_s(thread)
+
+    def _stop_busy_threads(self) -> None:
+        """Interrupts the threads that stay busy after the run, which include a driver's own."""
+        busy = {thread: cpu_s(thread) for thread in self._threads()}
+        ticks = Counter[threading.Thread]()
+        while busy:
+            time.sleep(TICK_S)
+            busy = {
+                thread: used_s
+                for thread, before_s in busy.items()
+                if (used_s := cpu_s(thread)) - before_s >= BUSY_S
+            }
+            ticks.update(busy.keys())
+            for thread in busy:
+                if ticks[thread] >= OVERDUE_TICKS and not _is_importing(stack_of(thread)):
+                    interrupt(thread, for_good=ticks[thread] >= OVERDUE_TICKS + INTERRUPTIONS)
+
+
+def _is_importing(stack: tuple[Frame, ...]) -> bool:
+    """A large driver needs seconds for its import, and an interruption would leave half of it."""
+    return any(frame.file.startswith("<frozen importlib") for frame in stack)
+
+
+def _unless_interrupted(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    if not isinstance(context.get("exception"), Interrupted):
+        loop.default_exception_handler(context)
+
+
+@cache
+def _follow_new_threads() -> None:
+    """Makes daemons of the threads that clients start, so that Python can always exit."""
+    start = threading.Thread.start
+
+    @wraps(start)
+    def start_as_daemon(thread: threading.Thread) -> None:
+        owner = _owners.get(threading.current_thread())
+        if owner is not None and thread.ident is None:
+            _owners[thread] = owner
+            thread.daemon = True
+        start(thread)
+
+    threading.Thread.start = start_as_daemon  # type: ignore[method-assign, assignment]

@@ -1,0 +1,96 @@
+"""Looks at other threads of this process, and stops those that spin."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+import traceback
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+_PLUMBING = (
+    "harness.core.",
+    "harness.runs.",
+    "harness.runtime.",
+    "harness.target.adapters.custom.",
+)
+_STARTERS = ("threading", "asyncio.", "concurrent.futures.", "selectors", "__main__")
+MOST_FRAMES = 10
+
+
+class Interrupted(BaseException):
+    """Is raised in a thread that spins. It is no Exception, because retry loops catch those."""
+
+
+class _Parked(BaseException):
+    """Python creates an exception in the thread that gets it. This one never lets it continue."""
+
+    def __init__(self) -> None:
+        threading.Event().wait()
+
+
+class Frame(NamedTuple):
+    """A line of a stack."""
+
+    module: str
+    file: str
+    line: int
+    function: str
+
+    def __str__(self) -> str:
+        # Many drivers have a client.py, so a file in a package comes with its folders.
+        parts = Path(self.file).parts[-1 - self.module.count(".") :]
+        return f"{self.function} ({'/'.join(parts)}:{self.line})"
+
+
+def stack_of(thread: threading.Thread) -> tuple[Frame, ...]:
+    """What a thread is doing, without the frames that lead to a client. The innermost is last."""
+    innermost = sys._current_frames().get(thread.ident or 0)
+    frames = [
+        Frame(str(frame.f_globals.get("__name__")), frame.f_code.co_filename, line, name)
+        for frame, line in (traceback.walk_stack(innermost) if innermost else ())
+        if (name := frame.f_code.co_name) != "<module>"
+    ]
+    while frames and frames[-1].module.startswith((*_PLUMBING, *_STARTERS)):
+        frames.pop()
+    return tuple(reversed(frames))
+
+
+def show_stack(stack: tuple[Frame, ...]) -> str:
+    """A stack in one line. A long one loses its middle."""
+    words = [*map(str, stack)]
+    if len(words) > MOST_FRAMES:
+        words[MOST_FRAMES // 2 : -MOST_FRAMES // 2] = ["…"]
+    return " → ".join(words)
+
+
+def cpu_s(thread: threading.Thread) -> float:
+    """The processor time of a thread. 0 if it has ended, or if the system is not Linux."""
+    if sys.platform == "linux" and thread.native_id:
+        # This is MAKE_THREAD_CPUCLOCK. pthread_getcpuclockid may crash if the thread has ended.
+        with suppress(OSError):
+            return time.clock_gettime(~thread.native_id << 3 | 6)
+    return 0.0
+
+
+def waits_for_input(thread: threading.Thread) -> bool:
+    """Whether Linux shows that a thread waits, and neither for a lock nor for a timer."""
+    try:
+        place = Path(f"/proc/self/task/{thread.native_id}/wchan").read_text()
+    except OSError:
+        return False
+    return place != "0" and "futex" not in place and "nanosleep" not in place
+
+
+def interrupt(thread: threading.Thread, *, for_good: bool = False) -> None:
+    """Raises :class:`Interrupted` in a thread, as soon as it executes Python code.
+
+    ``for_good`` lets the thread sleep forever instead, because its code may catch every exception.
+    """
+    import ctypes  # Most runs start sooner without it.
+
+    if thread.ident is not None and thread.is_alive():
+        error = ctypes.py_object(_Parked if for_good else Interrupted)
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident), error)
