@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures.thread
+import sys
 import threading
 import time
 from collections import Counter
@@ -37,8 +38,13 @@ BLOCKED_TICKS, OVERDUE_TICKS = 8, 4
 
 The watch counts its own ticks, because a busy machine delays them as well.
 """
-SPIN_S = 0.5
-"""A stuck thread spins if it has used this much processor time."""
+SPIN_S, LEAST_SPIN_S = 0.5, 0.1
+"""Stuck threads spin if they have used this much processor time together, and each."""
+SWITCH_S = 0.0002
+"""Python's switch interval once a stuck thread is busy.
+
+After each system call, the engine waits for this time for every thread that spins.
+"""
 INTERRUPTIONS = 3
 """After this number of interruptions without an effect, a thread sleeps forever."""
 BUSY_S = 0.005
@@ -67,7 +73,7 @@ class Blockage:
         return f"{self.how.value} in {show_stack(self.stack)}"
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Suspect:
     """A thread that has not finished some work yet."""
 
@@ -180,10 +186,13 @@ class ClientWatch:
         return [thread for thread in threading.enumerate() if _owners.get(thread) is self]
 
     def _watch(self) -> None:
+        switch_s = sys.getswitchinterval()
         while not self._ended.wait(TICK_S):
             self._ping_loops()
             self._examine_suspects()
         self._stop_busy_threads()
+        if switch_s > 2 * SWITCH_S:  # Otherwise the watch of an earlier run restores it.
+            sys.setswitchinterval(switch_s)
 
     def _ping_loops(self) -> None:
         for loop, thread in self._loops.copy().items():
@@ -195,6 +204,7 @@ class ClientWatch:
                     self._suspects[thread] = _Suspect(thread, answered.is_set, has_loop=True)
 
     def _examine_suspects(self) -> None:
+        used_s: dict[_Suspect, float] = {}
         for thread, suspect in self._suspects.copy().items():
             if suspect.is_finished() or not thread.is_alive():
                 del self._suspects[thread]
@@ -202,12 +212,16 @@ class ClientWatch:
             suspect.ticks += 1
             if suspect.ticks == 1:
                 suspect.began_cpu_s = cpu_s(thread)
+            used_s[suspect] = cpu_s(thread) - suspect.began_cpu_s
+        busy = sum(seconds >= BUSY_S for seconds in used_s.values())
+        if sum(used_s.values()) >= LEAST_SPIN_S:
+            sys.setswitchinterval(min(SWITCH_S, sys.getswitchinterval()))
+        for suspect, seconds in used_s.items():
             if suspect.ticks >= (BLOCKED_TICKS if suspect.has_loop else OVERDUE_TICKS):
-                self._examine(suspect)
+                self._examine(suspect, spins=seconds >= LEAST_SPIN_S and busy * seconds >= SPIN_S)
 
-    def _examine(self, suspect: _Suspect) -> None:
+    def _examine(self, suspect: _Suspect, *, spins: bool) -> None:
         thread = suspect.thread
-        spins = cpu_s(thread) - suspect.began_cpu_s >= SPIN_S
         if not (suspect.has_loop or spins or suspect.ticks == OVERDUE_TICKS):
             return
         stack = stack_of(thread)

@@ -117,14 +117,13 @@ class ClientEvidence:
         for blockage in self._telling():
             first_of_kind.setdefault(blockage.how, blockage)
         stacks = [*map(_sentence, first_of_kind.values())]
-        if not (stacks or self.taken_over_ns) or UNJUDGED in liveness.figures:
+        if not (stacks or self._excused or self.taken_over_ns) or UNJUDGED in liveness.figures:
             return liveness
         lead = "The client or its driver got stuck"
+        if self._excused or self.taken_over_ns:
+            lead += ": the system served only fresh clients in a new process"
         if self.taken_over_ns:
-            lead += (
-                ": the system served only fresh clients in a new process, which took over "
-                f"{show_ms(self.taken_over_ns[0])} into the run"
-            )
+            lead += f", which took over {show_ms(self.taken_over_ns[0])} into the run"
         remark = " ".join([f"{lead}.", *stacks])
         return replace(liveness, figures={**liveness.figures, REMARK: remark})
 
@@ -134,14 +133,15 @@ class ClientEvidence:
         return [one for one in seen if self.journal.since_origin(one.until_ns) >= since_ns]
 
     def _telling(self) -> list[Blockage]:
-        """A thread that waits is usual during a fault, so it counts only before a take-over."""
+        """A thread that waits is usual during a fault, so it counts only if clients are to blame."""
         telling = [one for one in self._blockages(0) if one.how in (Stuck.LOOP, Stuck.SPINS)]
-        if not self.taken_over_ns:
+        if telling or not self._excused:
             return telling
-        stalled_ns = min((since_ns for _, since_ns, _ in self._excused), default=0)
-        # The newest ones are first, because older ones may only have waited during a fault.
-        waits = sorted(self._blockages(stalled_ns), key=lambda blockage: -blockage.since_ns)
-        return [*telling, *(one for one in waits if self._began_ns(one) < self.taken_over_ns[0])]
+        return [
+            blockage
+            for blockage in self._blockages(0)
+            if any(since <= self._began_ns(blockage) <= until for _, since, until in self._excused)
+        ]
 
     def _began_ns(self, blockage: Blockage) -> int:
         return self.journal.since_origin(blockage.since_ns)

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count, groupby
 from math import inf
 
@@ -27,7 +28,7 @@ from harness.core.values import Value
 from harness.engine.catch_up import catch_up
 from harness.engine.clients import MakeClient, perform
 from harness.engine.eventual_rules import EventualRules
-from harness.engine.fresh_clients import QUESTION_S, FreshClients
+from harness.engine.fresh_clients import QUESTION_S, FreshClients, at_any
 from harness.engine.journal import Journal
 from harness.engine.outdated_reads import outdated_reads
 
@@ -222,11 +223,14 @@ class FinalReads:
             self._owners[node] = next(self._processes)
         return await self._call(self._owners[node], node, call)
 
-    async def _call(self, process: int, node: str, call: Call) -> Completion:
+    def _client(self, process: int, node: str) -> Client:
         if node not in self._clients:
             make = self.make_client or self.target.client
             self._clients[node] = make(self.cluster, node, process)
-        client = self._clients[node]
+        return self._clients[node]
+
+    async def _call(self, process: int, node: str, call: Call) -> Completion:
+        client = self._client(process, node)
         client = WithCalls(client, self._calls) if call.function.eventual else client
         done = await perform(self.journal, client, process, node, call, self.timeout_s)
         if done.outcome is Outcome.INFO or not self.reuse:
@@ -246,11 +250,24 @@ class FinalReads:
             return
         if len(self._unanswered) >= LEAST_CALLS and {*self._unanswered} >= {*self.nodes}:
             self._has_doubted = True
-            if await fresh.take_over(fresh.repetition(call) or fresh.readiness(QUESTION_S)):
+            repeated = fresh.repetition(call)
+            # Of several client processes, only the one with these clients may be stuck.
+            usual = partial(at_any, self.nodes, partial(self._is_answered_again, call))
+            if await fresh.take_over(
+                repeated or fresh.readiness(QUESTION_S), None, usual if repeated else None
+            ):
                 self._has_doubted = False
                 self._unanswered.clear()
                 self.silent.clear()
                 self.until_ns = self.journal.now() + PATIENCE_NS
+
+    async def _is_answered_again(self, read: Call, node: str) -> bool:
+        """Repeats a read with the client of a node. It is not recorded."""
+        process = next(self._processes)
+        done = await perform(
+            Journal(), self._client(process, node), process, node, read, self.timeout_s
+        )
+        return is_answer(done.outcome, done.error)
 
     async def _ask(self, node: str, call: Call) -> bool:
         """Makes a call at a node. Returns whether the node answered."""

@@ -156,9 +156,7 @@ class _Clients:
         self._target, self._cluster = cast(CustomTarget, system.target), cast(Cluster, cluster)
         self._target.learned = set_up.learned
         self._held.push_async_callback(self._target.release_resources, self._cluster)
-
-    async def resume(self, progress: Progress) -> None:
-        await self._target.resume(self._cluster, progress)
+        await self._target.resume(self._cluster, cast(Progress, set_up.progress))
 
     async def await_ready(self, limit_s: float) -> None:
         await self._target.await_ready(self._cluster, limit_s)

@@ -43,34 +43,37 @@ class SetUp:
 
     Attributes:
         learned: what the target has found out since it was created, such as the names of tables.
+        progress: what its client and its set-up have chosen.
         runtime, hidden: these attributes of the cluster.
         host_network: identifies the host's network. None if the process is in it.
     """
 
     plan: Plan
     learned: object
+    progress: object
     runtime: str
     hidden: frozenset[str] | None
     host_network: bytes | None
 
     @classmethod
-    def of(cls, cluster: Cluster, plan: Plan, learned: object) -> SetUp:
+    def of(cls, cluster: Cluster, plan: Plan, learned: object, progress: object) -> SetUp:
         """The set-up for clients of a cluster."""
         with socket.socket() as made:
             host_network = network_of(made) if client_loop(cluster) else None
-        return cls(plan, learned, cluster.runtime, getattr(cluster, "hidden", None), host_network)
+        hidden = getattr(cluster, "hidden", None)
+        return cls(plan, learned, progress, cluster.runtime, hidden, host_network)
 
 
 @asynccontextmanager
 async def client_processes(
-    cluster: Cluster, plan: Plan, learned: object, number: int
+    cluster: Cluster, set_up: SetUp, number: int
 ) -> AsyncIterator[Callable[[Cluster, str, int], Client]]:
     """Runs some processes during the block, which gets a function like :meth:`Target.client`.
 
     Raises:
         EnvironmentFailure: a process does not start.
     """
-    set_up = SetUp.of(cluster, plan, learned)
+    plan = set_up.plan
     processes = [ClientProcess(cluster) for _ in range(number)]
     homes = plan.clients
 

@@ -39,9 +39,7 @@ class FreshProcess:
         if CLIENT_CLASSES.keys() & {plan.spec.client, plan.spec.workload}:
             raise EnvironmentFailure("pass the name of the client's file instead of its class")
         try:
-            await self._process.start(SetUp.of(self._cluster, plan, self._target.learned))
-            resumed = self._process.request("resume", progress)
-            await asyncio.wait_for(resumed, plan.spec.ready_timeout_s)
+            await self._process.start(SetUp.of(self._cluster, plan, self._target.learned, progress))
         except OSError as error:
             raise EnvironmentFailure(not_started(error)) from None
         except RuntimeError as error:

@@ -135,10 +135,11 @@ class SystemRun(PreparedRun):
             if self.processes == 1:
                 await held.enter_async_context(super().connected(cluster))
             else:
-                from harness.runtime.client_processes import client_processes  # Few runs need it.
+                from harness.runtime.client_processes import SetUp, client_processes  # Rarely used.
 
                 learned = cast(CustomTarget, self.target).learned
-                processes = client_processes(cluster, self.plan, learned, self.processes)
+                set_up = SetUp.of(cluster, self.plan, learned, self._progress[-1])
+                processes = client_processes(cluster, set_up, self.processes)
                 self._elsewhere.append(await held.enter_async_context(processes))
             yield
 

@@ -246,7 +246,6 @@ class CustomTarget:
     async def connect_clients(self, cluster: Cluster, nodes: tuple[str, ...]) -> None:
         """Starts a client for each of the nodes. Many drivers connect only for a call."""
         probe, timeout_s = self._stateless_call(), self._options.operation_timeout_s
-        self._errors.has_started = True  # A client process does not wait for the cluster.
 
         async def connect(node: str) -> None:
             client = self._new_client(cluster, node)
