@@ -2,9 +2,25 @@
 
 import json
 from typing import Any
-from urllib.request import Request, urlopen
+from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 import harness
+
+
+class Redirects(HTTPRedirectHandler):
+    """Follows redirects, but never turns a write into a GET, as urllib would.
+
+    Only 307 and 308 ask for the same write again. After another redirect it may have happened.
+    """
+
+    def redirect_request(self, request: Request, *answer: Any, **_: Any) -> Request | None:
+        _body, status, _reason, _headers, url = answer
+        if request.get_method() != "GET" and status not in (307, 308):
+            return None
+        return Request(url, request.data, request.headers, method=request.get_method())
+
+
+HTTP = build_opener(Redirects)
 
 
 class Store:
@@ -31,5 +47,5 @@ class Store:
 
     def _ask(self, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        with urlopen(Request(self.url + path, data), timeout=4) as answer:
+        with HTTP.open(Request(self.url + path, data), timeout=4) as answer:
             return json.loads(answer.read())

@@ -133,7 +133,7 @@ class ClientEvidence:
         return [one for one in seen if self.journal.since_origin(one.until_ns) >= since_ns]
 
     def _telling(self) -> list[Blockage]:
-        """A thread that waits is usual during a fault, so it counts only if clients are to blame."""
+        """A waiting thread is usual during a fault, so it counts only in an excused time."""
         telling = [one for one in self._blockages(0) if one.how in (Stuck.LOOP, Stuck.SPINS)]
         if telling or not self._excused:
             return telling

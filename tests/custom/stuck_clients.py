@@ -126,7 +126,7 @@ class SpinsInLoop(Coroutines):
 
 class SleepsInLoop(Coroutines):
     async def read_loop(self):
-        time.sleep(600)
+        time.sleep(600)  # noqa: ASYNC251
 
 
 if __name__ == "__main__":  # A program that serves many clients, until it hangs.

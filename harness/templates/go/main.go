@@ -22,7 +22,16 @@ type request struct {
 }
 
 // Its own transport ignores HTTP_PROXY.
-var client = http.Client{Timeout: 4 * time.Second, Transport: &http.Transport{}}
+var client = http.Client{Timeout: 4 * time.Second, Transport: &http.Transport{}, CheckRedirect: redirect}
+
+// redirect never turns a write into a GET. Only 307 and 308 ask for the same write again.
+// After another redirect, the write may have happened.
+func redirect(next *http.Request, earlier []*http.Request) error {
+	if next.Method != earlier[0].Method || len(earlier) > 5 {
+		return http.ErrUseLastResponse
+	}
+	return nil
+}
 
 // call answers "fail" only if the operation certainly has no effect, now or later.
 func call(r request) (object, error) {

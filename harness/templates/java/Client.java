@@ -11,17 +11,18 @@ public class Client {
         String f = field(request, "f"), url = "http://" + address + "/" + field(request, "key");
         switch (f) {
             case "read": // The value is null if the key has none.
-                return "\"ok\": " + field(send(url, null), "value");
+                return "\"ok\": " + field(send(url, null, 5), "value");
             case "write":
-                send(url, "{\"value\": " + field(request, "value") + "}");
+                send(url, "{\"value\": " + field(request, "value") + "}", 5);
                 return "\"ok\": null";
             default: // such as cas, leader and settings
                 return reason("fail", "no " + f);
         }
     }
 
-    static String send(String url, String body) throws IOException {
+    static String send(String url, String body, int redirects) throws IOException {
         var http = (HttpURLConnection) URI.create(url).toURL().openConnection();
+        http.setInstanceFollowRedirects(false);
         http.setConnectTimeout(4000);
         http.setReadTimeout(4000);
         if (body != null) {
@@ -31,7 +32,15 @@ public class Client {
             http.setFixedLengthStreamingMode(body.getBytes().length);
             http.getOutputStream().write(body.getBytes());
         }
-        if (http.getResponseCode() != 200) throw new IOException("status " + http.getResponseCode());
+        int status = http.getResponseCode();
+        String location = http.getHeaderField("Location");
+        // Only 307 and 308 ask for the same write again. After another redirect, it may have happened.
+        boolean follows = body == null ? status / 100 == 3 : status == 307 || status == 308;
+        if (status != 200) http.disconnect();
+        if (follows && location != null && redirects > 0) {
+            return send(URI.create(url).resolve(location).toString(), body, redirects - 1);
+        }
+        if (status != 200) throw new IOException("status " + status);
         try (var response = http.getInputStream()) {
             return new String(response.readAllBytes());
         }

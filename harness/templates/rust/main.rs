@@ -3,7 +3,7 @@
 
 use serde_json::{json, Value};
 use std::{env, io, io::ErrorKind::ConnectionRefused, thread, time::Duration};
-use ureq::{Agent, Error, Error::Io};
+use ureq::{http::Response, Agent, Body, Error, Error::Io};
 
 /// Answers "fail" only if the operation certainly has no effect, now or later.
 fn call(request: &Value) -> Result<Value, Error> {
@@ -14,10 +14,30 @@ fn call(request: &Value) -> Result<Value, Error> {
     let value = &request["value"];
     let mut response = match request["f"].as_str().unwrap_or("") {
         "read" => http.get(url).call()?, // The value is null if the key has none.
-        "write" => http.post(url).send_json(json!({"value": value}))?,
+        "write" => post(&http, url, &json!({"value": value}))?,
         f => return Ok(json!({"fail": format!("no {f}")})), // such as cas, leader and settings
     };
+    if !response.status().is_success() {
+        return Err(Error::StatusCode(response.status().as_u16()));
+    }
     Ok(json!({"ok": response.body_mut().read_json::<Value>()?["value"]}))
+}
+
+/// Follows redirects, but never turns a write into a GET, as ureq would. Only 307 and 308 ask for
+/// the same write again. After another redirect, the write may have happened.
+fn post(http: &Agent, mut url: String, body: &Value) -> Result<Response<Body>, Error> {
+    for _ in 0..5 {
+        let response = http.post(&url).config().max_redirects(0).build().send_json(body)?;
+        let location = response.headers().get("Location").and_then(|text| text.to_str().ok());
+        url = match (response.status().as_u16(), location) {
+            (307 | 308, Some(path)) if path.starts_with('/') => {
+                url.split('/').take(3).collect::<Vec<_>>().join("/") + path
+            }
+            (307 | 308, Some(other)) => other.to_string(),
+            _ => return Ok(response),
+        };
+    }
+    Err(Error::TooManyRedirects)
 }
 
 fn serve<'a>(threads: &'a thread::Scope<'a, '_>) {
