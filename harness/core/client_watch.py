@@ -38,17 +38,20 @@ BLOCKED_TICKS, OVERDUE_TICKS = 8, 4
 
 The watch counts its own ticks, because a busy machine delays them as well.
 """
-SPIN_S, LEAST_SPIN_S = 0.5, 0.1
-"""Stuck threads spin if they have used this much processor time together, and each."""
+SPIN_S = 0.5
+"""A stuck thread spins if it has used this much processor time.
+
+Several ones may use it together, if this is most of the time that the process uses.
+"""
 SWITCH_S = 0.0002
-"""Python's switch interval once a stuck thread is busy.
+"""Python's switch interval once stuck threads are busy.
 
 After each system call, the engine waits for this time for every thread that spins.
 """
 INTERRUPTIONS = 3
 """After this number of interruptions without an effect, a thread sleeps forever."""
 BUSY_S = 0.005
-"""A thread is busy if it uses this much processor time in each tick, although it shares a core."""
+"""A thread that spins uses at least this much processor time in a tick, even on a busy machine."""
 
 
 class Stuck(Enum):
@@ -73,7 +76,7 @@ class Blockage:
         return f"{self.how.value} in {show_stack(self.stack)}"
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True)
 class _Suspect:
     """A thread that has not finished some work yet."""
 
@@ -82,8 +85,19 @@ class _Suspect:
     has_loop: bool = False
     since_ns: int = field(default_factory=time.monotonic_ns)
     ticks: int = 0
-    began_cpu_s: float = 0.0
     interruptions: int = 0
+    used_s: float = 0.0
+    """The processor time since the first tick, or since the last interruption."""
+    _cpu_s: float = 0.0
+
+    def tick(self) -> float:
+        """Returns the processor time since the last tick."""
+        before_s = self._cpu_s
+        self._cpu_s = cpu_s(self.thread)
+        used_s = max(0.0, self._cpu_s - before_s) if self.ticks else 0.0
+        self.used_s += used_s
+        self.ticks += 1
+        return used_s
 
 
 _current: ContextVar[ClientWatch | None] = ContextVar("client watch", default=None)
@@ -108,6 +122,9 @@ class ClientWatch:
         self._stop_own_loop: concurrent.futures.Future[None] = concurrent.futures.Future()
         self._suspects: dict[threading.Thread, _Suspect] = {}
         self._ended = threading.Event()
+        self._process_s = 0.0
+        self._dominant_s = 0.0
+        """The processor time of the suspects, for as long as it is most of that of the process."""
 
     @staticmethod
     def current() -> ClientWatch | None:
@@ -204,21 +221,23 @@ class ClientWatch:
                     self._suspects[thread] = _Suspect(thread, answered.is_set, has_loop=True)
 
     def _examine_suspects(self) -> None:
-        used_s: dict[_Suspect, float] = {}
+        used_s = 0.0
         for thread, suspect in self._suspects.copy().items():
             if suspect.is_finished() or not thread.is_alive():
                 del self._suspects[thread]
-                continue
-            suspect.ticks += 1
-            if suspect.ticks == 1:
-                suspect.began_cpu_s = cpu_s(thread)
-            used_s[suspect] = cpu_s(thread) - suspect.began_cpu_s
-        busy = sum(seconds >= BUSY_S for seconds in used_s.values())
-        if sum(used_s.values()) >= LEAST_SPIN_S:
+            else:
+                used_s += suspect.tick()
+        process_s = time.process_time()
+        is_dominant = used_s > (process_s - self._process_s) / 2
+        self._process_s = process_s
+        self._dominant_s = self._dominant_s + used_s if is_dominant else 0.0
+        if self._dominant_s >= SPIN_S / 5:
             sys.setswitchinterval(min(SWITCH_S, sys.getswitchinterval()))
-        for suspect, seconds in used_s.items():
+        # Each of many spinning threads gets only a small share of the processor.
+        least_s = BUSY_S if self._dominant_s >= SPIN_S else SPIN_S
+        for suspect in sorted(self._suspects.copy().values(), key=lambda one: -one.used_s):
             if suspect.ticks >= (BLOCKED_TICKS if suspect.has_loop else OVERDUE_TICKS):
-                self._examine(suspect, spins=seconds >= LEAST_SPIN_S and busy * seconds >= SPIN_S)
+                self._examine(suspect, spins=suspect.used_s >= least_s)
 
     def _examine(self, suspect: _Suspect, *, spins: bool) -> None:
         thread = suspect.thread
@@ -239,7 +258,7 @@ class ClientWatch:
         if spins and not is_awaited and not suspect.is_finished():
             interrupt(thread, for_good=suspect.interruptions >= INTERRUPTIONS)
             suspect.interruptions += 1
-            suspect.began_cpu_s = cpu_s(thread)
+            suspect.used_s = 0.0
 
     def _stop_busy_threads(self) -> None:
         """Interrupts the threads that stay busy after the run, which include a driver's own."""

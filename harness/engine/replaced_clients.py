@@ -37,6 +37,7 @@ class ReplaceableClient:
             self._replaced.append(self._client)  # Closing it now would use up the call's time.
             self._make = make
             self._client = make(*self._place)
+        self._was_answered = False  # The call may be cancelled.
         done = await self._client.invoke(call, timeout_s)
         self._was_answered = is_answer(done.outcome, done.error)
         return done

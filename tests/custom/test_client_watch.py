@@ -1,0 +1,197 @@
+"""Tests how stuck threads and event loops are noticed and stopped."""
+
+import asyncio
+import queue
+import socket
+import subprocess
+import sys
+import threading
+from contextlib import suppress
+
+import pytest
+
+from harness.core import client_watch
+from harness.core.client_watch import ClientWatch, Stuck
+from harness.core.live_threads import Interrupted
+from harness.core.reimport import forget_imports
+from harness.core.user_code import import_file
+from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the times of threads")
+
+LIMIT_S = 60
+"""Only a test that fails waits this long."""
+
+
+@pytest.fixture
+def watch(monkeypatch):
+    monkeypatch.setattr(client_watch, "TICK_S", 0.02)
+    monkeypatch.setattr(client_watch, "SPIN_S", 0.05)
+    monkeypatch.setattr(client_watch, "BUSY_S", 0.0001)
+    watch = ClientWatch(timeout_s=0)
+    watch.reports = queue.SimpleQueue()
+    watch.report = watch.reports.put
+    return watch
+
+
+def overdue(watch, work):
+    """Starts a thread, for which no caller waits once it has called ``work``."""
+    began = threading.Event()
+
+    def call():
+        with suppress(Interrupted):
+            work(began.set)
+
+    thread = threading.Thread(target=call, daemon=True)
+    thread.start()
+    began.wait()
+    watch.add_overdue(thread, lambda: False)
+    return thread
+
+
+def spin(begin=lambda: None):
+    begin()
+    while True:
+        pass
+
+
+def test_a_thread_that_spins_is_interrupted(watch):
+    with watch.watching():
+        thread = overdue(watch, spin)
+        thread.join(LIMIT_S)
+        assert not thread.is_alive()
+    while (blockage := watch.reports.get_nowait()).how is not Stuck.SPINS:
+        pass
+    assert blockage.stack[-1].function == "spin"
+
+
+def test_a_thread_that_catches_every_exception_is_put_to_sleep(watch, monkeypatch):
+    parked = threading.Event()
+    interrupt = client_watch.interrupt
+
+    def noting(thread, *, for_good):
+        interrupt(thread, for_good=for_good)
+        if for_good:
+            parked.set()
+
+    def stubborn(begin):
+        while True:
+            with suppress(BaseException):
+                spin(begin)
+
+    monkeypatch.setattr(client_watch, "interrupt", noting)
+    with watch.watching():
+        thread = overdue(watch, stubborn)
+        assert parked.wait(LIMIT_S)
+    while client_watch.stack_of(thread)[-1].function != "wait":
+        thread.join(0.01)
+    assert thread.is_alive()
+
+
+def test_a_wait_for_a_lock_differs_from_a_wait_for_an_answer(watch):
+    lock = threading.Lock()
+    ours, theirs = socket.socketpair()
+
+    def wait_for_lock(begin):
+        begin()
+        with lock:
+            pass
+
+    def wait_for_answer(begin):
+        begin()
+        ours.recv(1)
+
+    with ours, watch.watching():
+        with lock, theirs:
+            threads = [overdue(watch, wait_for_lock), overdue(watch, wait_for_answer)]
+            reported = [watch.reports.get(timeout=LIMIT_S) for _ in threads]
+        for thread in threads:
+            thread.join()
+    kinds = {blockage.stack[-1].function: blockage.how for blockage in reported}
+    assert kinds == {"wait_for_lock": Stuck.WAITS, "wait_for_answer": Stuck.READS}
+
+
+def test_an_event_loop_works_again_after_its_spinning_task_was_interrupted(watch):
+    async def read_loop():
+        spin()
+
+    with watch.watching():
+        loop = watch.watched_loop(None)
+        asyncio.run_coroutine_threadsafe(read_loop(), loop)
+        assert asyncio.run_coroutine_threadsafe(asyncio.sleep(0, 7), loop).result(LIMIT_S) == 7
+    blockage = watch.reports.get_nowait()
+    assert blockage.how is Stuck.LOOP
+    assert [frame.function for frame in blockage.stack] == ["read_loop", "spin"]
+
+
+def test_a_spinning_thread_of_a_driver_does_not_outlive_its_run(watch):
+    def read_loop():
+        with suppress(Interrupted):
+            spin()
+
+    driver = threading.Thread(target=read_loop, daemon=False)
+    client = threading.Thread(target=driver.start)
+    with watch.watching():
+        watch.add_thread(client)
+        client.start()
+        client.join()
+    driver.join(LIMIT_S)
+    assert not driver.is_alive()
+
+
+def test_a_blocked_pool_of_a_driver_lets_python_exit():
+    program = """if True:
+        import threading
+        from concurrent.futures import ThreadPoolExecutor
+        from harness.core.client_watch import ClientWatch
+
+        client = threading.Thread(target=ThreadPoolExecutor().submit, args=[threading.Event().wait])
+        with (watch := ClientWatch(1)).watching():
+            watch.add_thread(client)
+            client.start()
+            client.join()
+    """
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT_S)
+
+
+@pytest.fixture
+def files(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    before = {*sys.modules}
+    yield tmp_path
+    for name in sys.modules.keys() - before:
+        del sys.modules[name]
+
+
+def test_a_later_run_does_not_inherit_the_lock_of_a_stuck_driver(files):
+    for name in ("stuck_driver", "shared_driver"):
+        (files / f"{name}.py").write_text("import threading\nlock = threading.Lock()")
+    (files / "client.py").write_text("import stuck_driver, shared_driver")
+    (files / "other_program.py").write_text("import shared_driver")
+    first = import_file(str(files / "client.py"), "client")
+    __import__("other_program")
+    first.stuck_driver.lock.acquire()
+    forget_imports(["threading"])
+    second = import_file(str(files / "client.py"), "client")
+    assert not second.stuck_driver.lock.locked()
+    assert second.shared_driver is first.shared_driver
+    assert sys.modules["threading"] is threading
+
+
+def test_a_copy_gets_the_names_of_a_client_but_not_its_state(files):
+    source = """if True:
+        import random
+        OFFSET = random.getrandbits(64)
+        class Client:
+            table, shard, is_connected, users = "", None, False, 0
+    """
+    (files / "named.py").write_text(source)
+    first = import_file(str(files / "named.py"), "client")
+    imported = variables_in(first.Client)
+    for name, value in {"table": "t7", "shard": 3, "is_connected": True, "users": 5}.items():
+        setattr(first.Client, name, value)
+    variables = after_set_up(imported, variables_in(first.Client))
+    copy = import_file(str(files / "named.py"), "client")
+    assign(variables)
+    assert (copy.OFFSET, copy.Client.table, copy.Client.shard) == (first.OFFSET, "t7", 3)
+    assert (copy.Client.is_connected, copy.Client.users) == (False, 0)
