@@ -13,7 +13,6 @@ from harness.core.columns import FOREVER
 from harness.core.faults import FaultRecord
 from harness.core.operations import Call, Completion, Outcome, function
 from harness.core.plan import Plan
-from harness.core.units import SECOND
 from harness.engine.clients import GRACE_S, Worker
 from harness.engine.fresh_clients import POLL_S, QUESTION_S, Clients, FreshClients, Question, at_any
 from harness.engine.outages import AFTERMATH_NS
@@ -119,16 +118,13 @@ class StallWatch:
 
     async def _ends(self, scope: Scope) -> bool:
         """Whether the usual clients are served again, after fresh ones were."""
-        journal, stalls = self.fresh.journal, self.fresh.evidence.stalls
-        # Their calls may still wait on connections from before the system returned.
-        wait_s = (
-            GRACE_S if self.fresh.evidence.look_stuck() else self.fresh.evidence.timeout_s + GRACE_S
-        )
-        until_ns = journal.now() + wait_s * SECOND
-        await asyncio.sleep(GRACE_S)
-        while stalls.unserved(scope):
-            self.fresh.evidence.excuse(scope)
-            if journal.now() >= until_ns:
-                return False
-            await asyncio.sleep(POLL_S)
-        return True
+        evidence = self.fresh.evidence
+        # Their calls may still wait on connections from before the system returned. A thread
+        # begins a new call after half of the time limit.
+        turn_s = 0.0 if evidence.look_stuck() else evidence.timeout_s / 2
+        for wait_s in (GRACE_S + turn_s, turn_s):
+            await asyncio.sleep(wait_s)
+            if not evidence.stalls.unserved(scope):
+                return True
+            evidence.excuse(scope)
+        return False

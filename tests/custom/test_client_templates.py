@@ -6,12 +6,16 @@ import shlex
 import shutil
 import socket
 import subprocess
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
+from types import SimpleNamespace
+from urllib.error import HTTPError
 
 import pytest
 
 from harness.cli.new import LANGUAGES
+from harness.runs.plan import plugins
 from tests.cli.commands import ROOT, harness, harness_process, need
 from tests.packages import need_programs
 from tests.rates import conclusive
@@ -22,6 +26,40 @@ TOOLS = {
     "node": ("node", "conda:nodejs@20"),
     "rust": ("cargo", "conda:rust@1"),
 }
+
+
+REDIRECTS = (301, 302, 303, 307, 308)
+
+
+@contextmanager
+def follower_and_leader(status):
+    """Gives the address of a follower, and the methods and values that reach its leader."""
+    at_leader = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def answer(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            is_leader = self.path.startswith("/leader/")
+            if is_leader:
+                at_leader.append((self.command, json.loads(body)["value"] if body else None))
+            self.send_response(200 if is_leader else status)
+            self.send_header("Location", f"http://{address}/leader{self.path}")
+            self.end_headers()
+            self.wfile.write(b'{"value": 7}')
+
+        def do_GET(self):
+            self.answer()
+
+        def do_POST(self):
+            self.answer()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        address = f"127.0.0.1:{server.server_port}"
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield address, at_leader
+        finally:
+            server.shutdown()
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -53,6 +91,43 @@ def test_the_program_tests_the_example_store(program, nemesis, processes, code):
     options += ["--nemesis", nemesis, "--server", server, "--client", client]
     done = conclusive(harness_process, *options, cwd=folder)
     assert done.returncode == code, done.stdout + done.stderr
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("status", REDIRECTS)
+def test_a_redirect_never_turns_a_write_of_a_program_into_a_get(program, status):
+    folder, client = program
+
+    def ask(f, address):
+        command = client.replace("{address:8000}", address).split()
+        line = json.dumps({"f": f, "key": "k", "value": 1 if f == "write" else None}) + "\n"
+        return json.loads(subprocess.check_output(command, input=line, text=True, cwd=folder))
+
+    with follower_and_leader(status) as (follower, at_leader):
+        written = ask("write", follower)
+        assert ask("read", follower)["ok"] == 7
+    is_repeated = status in (307, 308)
+    assert ("ok" if is_repeated else "unknown") in written
+    assert at_leader == ([("POST", 1), ("GET", None)] if is_repeated else [("GET", None)])
+
+
+@pytest.mark.parametrize("status", REDIRECTS)
+@pytest.mark.parametrize(
+    "file",
+    ["harness/templates/client.py", "harness/templates/target.py", "examples/store/client.py"],
+)
+def test_a_redirect_never_turns_a_write_of_a_class_into_a_get(file, status):
+    is_repeated = status in (307, 308)
+    with follower_and_leader(status) as (follower, at_leader):
+        client = plugins.client(str(ROOT / file))(SimpleNamespace(address=lambda _: follower))
+        if is_repeated:
+            client.write("k", 1)
+        else:
+            with pytest.raises(HTTPError) as unknown:
+                client.write("k", 1)
+            unknown.value.close()
+        assert client.read("k") == 7
+    assert at_leader == ([("POST", 1), ("GET", None)] if is_repeated else [("GET", None)])
 
 
 @pytest.mark.soak

@@ -211,6 +211,12 @@ def test_an_outage_that_has_ended_counts_only_if_fresh_clients_had_it_too(hangs)
     assert run(Store(is_down=fails, hangs=hangs)).outages.verdict is Verdict.INVALID
 
 
+def test_clients_that_follow_the_system_a_little_later_are_not_blamed():
+    done = run(Store(lambda call: 4 < call.s < 17, lambda call: 4 < call.s < 15, hangs=True))
+    assert done.outages.verdict is Verdict.INVALID
+    assert REMARK not in done.liveness.figures
+
+
 def test_stuck_clients_do_not_excuse_an_earlier_outage():
     done = run(Store(lambda call: call.s > 4, lambda call: 4 < call.s < 19))
     assert done.outages.verdict is Verdict.INVALID
