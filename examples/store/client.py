@@ -13,8 +13,8 @@ class Redirects(HTTPRedirectHandler):
     Only 307 and 308 ask for the same write again. After another redirect it may have happened.
     """
 
-    def redirect_request(self, request: Request, *answer: Any, **_: Any) -> Request | None:
-        _body, status, _reason, _headers, url = answer
+    def redirect_request(self, *redirect: Any, **_: Any) -> Request | None:
+        request, _body, status, _reason, _headers, url = redirect
         if request.get_method() != "GET" and status not in (307, 308):
             return None
         return Request(url, request.data, request.headers, method=request.get_method())

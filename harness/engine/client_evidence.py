@@ -117,7 +117,12 @@ class ClientEvidence:
         for blockage in self._telling():
             first_of_kind.setdefault(blockage.how, blockage)
         stacks = [*map(_sentence, first_of_kind.values())]
-        if not (stacks or self._excused or self.taken_over_ns) or UNJUDGED in liveness.figures:
+        if UNJUDGED in liveness.figures:
+            return liveness
+        if liveness.verdict is Verdict.INVALID and self.obstacle:
+            remark = f"No fresh client could confirm this: {self.obstacle}."
+            return replace(liveness, figures={**liveness.figures, REMARK: remark})
+        if not (stacks or self._excused or self.taken_over_ns):
             return liveness
         lead = "The client or its driver got stuck"
         if self._excused or self.taken_over_ns:

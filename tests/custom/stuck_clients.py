@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from urllib.request import urlopen
 from uuid import uuid4
 
 TABLE = uuid4().hex
@@ -127,6 +128,27 @@ class SpinsInLoop(Coroutines):
 class SleepsInLoop(Coroutines):
     async def read_loop(self):
         time.sleep(600)  # noqa: ASYNC251
+
+
+class OfStore:
+    """A client of the example store. A test blocks the event loop with ``is_stuck``."""
+
+    is_stuck = False
+
+    def __init__(self, node):
+        self.url = f"http://{node.host}:8000/{TABLE}"
+
+    async def read(self, key):
+        return self.ask(key, None)["value"]
+
+    async def write(self, key, value):
+        self.ask(key, json.dumps({"value": value}).encode())
+
+    def ask(self, key, body):
+        while self.is_stuck:
+            time.sleep(0.5)
+        with urlopen(self.url + key, body) as answer:
+            return json.load(answer)
 
 
 if __name__ == "__main__":  # A program that serves many clients, until it hangs.

@@ -192,6 +192,6 @@ def test_a_copy_gets_the_names_of_a_client_but_not_its_state(files):
         setattr(first.Client, name, value)
     variables = after_set_up(imported, variables_in(first.Client))
     copy = import_file(str(files / "named.py"), "client")
-    assign(variables)
+    assign(copy.Client, variables)
     assert (copy.OFFSET, copy.Client.table, copy.Client.shard) == (first.OFFSET, "t7", 3)
     assert (copy.Client.is_connected, copy.Client.users) == (False, 0)

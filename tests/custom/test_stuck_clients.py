@@ -2,6 +2,7 @@
 
 import sqlite3
 import sys
+import threading
 from contextlib import closing
 
 import pytest
@@ -13,8 +14,9 @@ from harness.core.outcome import RunOutcome
 from harness.store import load_run
 from tests.cli.commands import need
 from tests.custom import stuck_clients
+from tests.custom.example_store import SERVER
 from tests.custom.upsetting_server import serving
-from tests.load import load_until, overload_ignored
+from tests.load import are_conclusive, load_until, overload_ignored
 from tests.marks import in_soak
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
@@ -82,12 +84,28 @@ def test_a_program_that_hangs_is_replaced(tmp_path, server):
 @pytest.mark.soak
 def test_a_class_of_a_test_makes_the_run_inconclusive(tmp_path, server):
     class OfThisTest(stuck_clients.LeaksLock):
-        lock = stuck_clients.threading.Lock()
+        lock = threading.Lock()
 
     record = run(tmp_path, OfThisTest, lambda _: server.has_upset, recovery_timeout=6)
     OfThisTest.lock.release()
     assert record.ending.outcome is RunOutcome.INCONCLUSIVE
     assert "borrow_connection (" in " ".join(record.ending.adequacy.reasons)
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+def test_a_class_at_the_top_of_a_file_gets_fresh_clients_in_the_network_of_its_nodes(tmp_path):
+    need("netns")
+    nodes = {"runtime": "netns", "server": SERVER, "nodes": 1, "nemesis": "none"}
+
+    def is_enough(calls):
+        stuck_clients.OfStore.is_stuck |= are_conclusive(calls)
+        return stuck_clients.OfStore.is_stuck
+
+    record = run(tmp_path, stuck_clients.OfStore, is_enough, workload="register", **nodes)
+    stuck_clients.OfStore.is_stuck = False
+    assert record.ending.outcome is RunOutcome.PASSED, record.ending.sentence
+    assert "which took over" in " ".join(record.ending.remarks)
 
 
 @pytest.mark.soak

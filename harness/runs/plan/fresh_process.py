@@ -19,10 +19,21 @@ from harness.core.reimport import forget_imports
 from harness.core.tasks import shielded
 from harness.runs.plan.plugins import CLIENT_CLASSES
 from harness.runtime.client_processes import ClientProcess, SetUp, not_started
+from harness.runtime.unmanaged import Unmanaged
 from harness.target.adapters.custom.target import CustomTarget, Progress
 
 LATE_S = 2.0
 """How long after its own time limit the process may answer. Later, its event loop is blocked."""
+
+
+def _has_copy(kind: type, plan: Plan) -> bool:
+    """Whether another process can import a class, and reaches the same system with it.
+
+    A script could start a run when it is imported. Without nodes, the system may be an object of
+    the test.
+    """
+    is_importable = "." not in kind.__qualname__ and kind.__module__ != "__main__"
+    return is_importable and plan.runtime != Unmanaged.name
 
 
 class FreshProcess:
@@ -36,8 +47,9 @@ class FreshProcess:
 
     async def start(self, plan: Plan, progress: Progress) -> None:
         """Starts the process. Raises HarnessError if it cannot have these clients."""
-        if CLIENT_CLASSES.keys() & {plan.spec.client, plan.spec.workload}:
-            raise EnvironmentFailure("pass the name of the client's file instead of its class")
+        for name in CLIENT_CLASSES.keys() & {plan.spec.client, plan.spec.workload}:
+            if not _has_copy(CLIENT_CLASSES[name], plan):
+                raise EnvironmentFailure("pass the name of the client's file instead of its class")
         try:
             await self._process.start(SetUp.of(self._cluster, plan, self._target.learned, progress))
         except OSError as error:

@@ -7,15 +7,16 @@ counters and objects are left out, because they may describe the connections of 
 
 from __future__ import annotations
 
+import inspect
 import sys
-from collections.abc import Iterator
+from pathlib import Path
 from typing import TypeAlias
 from uuid import UUID
 
 from harness.core.user_code import user_bases
 
 Variables: TypeAlias = dict[tuple[str, str, str], object]
-"""(module, class or an empty text, name) → value."""
+"""(file, class or an empty text, name) → value."""
 
 _TEXTS = (str, bytes, UUID)
 _PLAIN = (*_TEXTS, int, float, type(None))
@@ -23,36 +24,42 @@ _PLAIN = (*_TEXTS, int, float, type(None))
 
 def variables_in(kind: object) -> Variables:
     """The texts and numbers in the user's modules that define a class, and in their classes."""
-    modules = {base.__module__ for base in user_bases(kind)} if isinstance(kind, type) else ()
     return {
-        (module, owner, name): value
-        for module in modules
-        for owner, members in _namespaces(module)
-        for name, value in members.items()
+        (file, owner, name): value
+        for (file, owner), holder in _holders(kind).items()
+        for name, value in [*vars(holder).items()]
         if type(value) in _PLAIN and not name.startswith("__")
     }
 
 
 def after_set_up(imported: Variables, now: Variables) -> Variables:
     """The values after the import, with the texts and the missing values that were set since."""
-    return imported | {
+    chosen = imported | {
         place: value
         for place, value in now.items()
         if type(value) in _TEXTS or imported.get(place) is None
     }
+    return {place: value for place, value in chosen.items() if value is not None}
 
 
-def assign(variables: Variables) -> None:
-    """Sets the variables in this process."""
-    for (module, owner, name), value in variables.items():
-        holder = getattr(sys.modules.get(module), owner, None) if owner else sys.modules.get(module)
+def assign(kind: object, variables: Variables) -> None:
+    """Sets the variables for a copy of the class."""
+    holders = _holders(kind)
+    for (file, owner, name), value in variables.items():
+        holder = holders.get((file, owner))
         if holder is not None and getattr(holder, name, None) != value:
             setattr(holder, name, value)
 
 
-def _namespaces(module: str) -> Iterator[tuple[str, dict[str, object]]]:
-    members = dict(vars(sys.modules[module])) if module in sys.modules else {}
-    yield "", members
-    for name, member in members.items():
-        if isinstance(member, type) and member.__module__ == module:
-            yield name, dict(vars(member))
+def _holders(kind: object) -> dict[tuple[str, str], object]:
+    """The modules and their classes. A module may have another name in another process."""
+    holders: dict[tuple[str, str], object] = {}
+    for base in user_bases(kind) if isinstance(kind, type) else ():
+        module = sys.modules.get(base.__module__)
+        if path := getattr(module, "__file__", None):
+            file = Path(path).name
+            holders[file, ""] = module
+            for name, member in [*vars(module).items()]:
+                if inspect.isclass(member) and member.__module__ == base.__module__:
+                    holders[file, name] = member
+    return holders

@@ -286,7 +286,7 @@ class CustomTarget:
 
     async def resume(self, cluster: Cluster, progress: Progress) -> None:
         """Lets this copy continue with a cluster that the original has set up."""
-        assign(progress.variables)
+        assign(self._client, progress.variables)
         self._shards.count = progress.shards
         self._needs_set_up = False
         self._errors.has_started = True

@@ -258,3 +258,4 @@ def test_without_fresh_clients_a_sign_makes_the_run_inconclusive(failure):
 def test_without_fresh_clients_and_without_a_sign_the_system_is_broken(sign):
     done = run(Store(is_down=FAILURES["all calls"], sign=sign, can_start=False))
     assert done.liveness.verdict is done.outages.verdict is Verdict.INVALID
+    assert "the class exists only here" in done.liveness.figures[REMARK]
