@@ -12,7 +12,7 @@ import pytest
 
 from harness.core import client_watch
 from harness.core.client_watch import ClientWatch, Stuck
-from harness.core.live_threads import Interrupted
+from harness.core.live_threads import Interrupted, stack_of, waits_for_input
 from harness.core.reimport import forget_imports
 from harness.core.user_code import import_file
 from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
@@ -34,8 +34,8 @@ def watch(monkeypatch):
     return watch
 
 
-def overdue(watch, work):
-    """Starts a thread, for which no caller waits once it has called ``work``."""
+def overdue(watch, work, is_stuck=lambda _thread: True):
+    """Starts a thread, for which no caller waits once it has begun ``work`` and is stuck."""
     began = threading.Event()
 
     def call():
@@ -45,6 +45,8 @@ def overdue(watch, work):
     thread = threading.Thread(target=call, daemon=True)
     thread.start()
     began.wait()
+    while not is_stuck(thread):
+        thread.join(0.01)
     watch.add_overdue(thread, lambda: False)
     return thread
 
@@ -83,7 +85,7 @@ def test_a_thread_that_catches_every_exception_is_put_to_sleep(watch, monkeypatc
     with watch.watching():
         thread = overdue(watch, stubborn)
         assert parked.wait(LIMIT_S)
-    while client_watch.stack_of(thread)[-1].function != "wait":
+    while stack_of(thread)[-1].function != "wait":
         thread.join(0.01)
     assert thread.is_alive()
 
@@ -91,6 +93,9 @@ def test_a_thread_that_catches_every_exception_is_put_to_sleep(watch, monkeypatc
 def test_a_wait_for_a_lock_differs_from_a_wait_for_an_answer(watch):
     lock = threading.Lock()
     ours, theirs = socket.socketpair()
+
+    def has_begun(thread):
+        return stack_of(thread)[-1].function == "wait_for_lock"
 
     def wait_for_lock(begin):
         begin()
@@ -103,7 +108,10 @@ def test_a_wait_for_a_lock_differs_from_a_wait_for_an_answer(watch):
 
     with ours, watch.watching():
         with lock, theirs:
-            threads = [overdue(watch, wait_for_lock), overdue(watch, wait_for_answer)]
+            threads = [
+                overdue(watch, wait_for_lock, has_begun),
+                overdue(watch, wait_for_answer, waits_for_input),
+            ]
             reported = [watch.reports.get(timeout=LIMIT_S) for _ in threads]
         for thread in threads:
             thread.join()
@@ -124,7 +132,9 @@ def test_an_event_loop_works_again_after_its_spinning_task_was_interrupted(watch
     assert [frame.function for frame in blockage.stack] == ["read_loop", "spin"]
 
 
-def test_a_spinning_thread_of_a_driver_does_not_outlive_its_run(watch):
+def test_a_spinning_thread_of_a_driver_does_not_outlive_its_run(watch, monkeypatch):
+    monkeypatch.setattr(client_watch, "TICK_S", 0.25)  # The thread must get a core in each tick.
+
     def read_loop():
         with suppress(Interrupted):
             spin()

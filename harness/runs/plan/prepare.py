@@ -27,7 +27,6 @@ from harness.engine.clients import MakeClient
 from harness.engine.failovers import as_it_happened
 from harness.engine.fresh_clients import Clients, StartClients
 from harness.engine.large_values import LargeValues
-from harness.engine.replaced_clients import ReplaceableClient
 from harness.engine.scripts import Scripted
 from harness.nemesis.upgrade import Upgrade
 from harness.runs.plan import plugins
@@ -43,6 +42,7 @@ from harness.runs.plan.services import as_found
 from harness.runs.plan.system import ClientKind, System
 from harness.runs.plan.workload import make_workload, workload_kind
 from harness.runs.versions import versions
+from harness.target.adapters.custom.replaceable_client import ReplaceableClient
 from harness.target.adapters.custom.target import CustomTarget, Progress
 
 

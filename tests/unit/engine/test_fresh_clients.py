@@ -23,8 +23,8 @@ from harness.core.protocols import WorkloadOptions
 from harness.core.verdict import REMARK, UNJUDGED, Verdict
 from harness.engine import PreparedRun, conduct, overload
 from harness.engine.fresh_clients import Clients
-from harness.engine.replaced_clients import ReplaceableClient
 from harness.runs.plan import plugins
+from harness.target.adapters.custom.replaceable_client import ReplaceableClient
 from tests import fakes
 from tests.marks import in_soak
 from tests.unit.engine.parts import ScriptedClient

@@ -7,10 +7,12 @@ from collections.abc import Callable
 from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, is_answer
 from harness.core.protocols import Client
-from harness.engine.clients import MakeClient
+from harness.target.adapters.closing import Closing
+
+MakeClient = Callable[[Cluster, str, int], Client]
 
 
-class ReplaceableClient:
+class ReplaceableClient(Closing):
     """A client that is created again if ``current`` returns another function.
 
     This happens only after a call without an answer, because a working client may hold a lock.
