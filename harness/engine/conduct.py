@@ -261,7 +261,7 @@ async def conduct(
     journal = Journal(*subscribers)
     journal.phase("set-up")
     async with (
-        _watching_clients(run, journal),
+        watching_clients(run, journal),
         provisioned(run, folder, run_id, journal) as cluster,
         AsyncExitStack() as held,
     ):
@@ -352,7 +352,7 @@ async def conduct(
 
 
 @asynccontextmanager
-async def _watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
+async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
     """Watches the drivers. If the cluster is never ready, they may be the reason."""
     if not (run.style.real_time and run.fresh_clients()):
         yield

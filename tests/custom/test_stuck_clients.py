@@ -182,3 +182,43 @@ def test_an_embedded_library_that_deadlocks_is_broken(tmp_path):
     with load_until(lambda calls: any(done.error for done in calls)), overload_ignored():
         result = harness.run(out=tmp_path, embedded=str(library), time_limit=1, **options)
     assert kinds(load_run(result.folder)) == {findings.NO_PROGRESS_AFTER_THE_HEAL}
+
+
+BREAKS_AT_A_RESTART = """
+import json
+from urllib.request import urlopen
+
+class Client:
+    is_broken = False
+    has_written = False
+
+    def __init__(self, node):
+        self.url = f"http://{node.address(8000)}/"
+
+    def read(self, key):
+        if Client.is_broken:
+            raise OSError("no free connection")
+        try:
+            return json.load(urlopen(self.url + key))["value"]
+        except OSError:
+            Client.is_broken = Client.has_written
+            raise
+
+    def write(self, key, value):
+        urlopen(self.url + key, json.dumps({"value": value}).encode()).close()
+        Client.has_written = key != "ready"
+"""
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+def test_a_search_of_crash_states_blames_no_server_for_a_broken_pool(tmp_path):
+    need("netns")
+    (tmp_path / "client.py").write_text(BREAKS_AT_A_RESTART)
+    slow = f"sh -c 'sleep 1; exec {SERVER}'"  # So the client calls before the server listens.
+    options = {"nemesis": "crash:every", "nodes": 1, "recovery_timeout": 5, "runtime": "netns"}
+    with overload_ignored():
+        done = harness.run(out=tmp_path, server=slow, client=tmp_path / "client.py", **options)
+    ending = load_run(done.folder).ending
+    assert ending.outcome is RunOutcome.INCONCLUSIVE, ending.sentence
+    assert "serves only fresh clients" in ending.sentence

@@ -11,9 +11,10 @@ from typing import Any, cast
 
 from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
 from harness.core import findings
+from harness.core.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble, SeesConnections
 from harness.core.crash_states import RecordsFiles, SavedLog
-from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
 from harness.core.operations import Call, Completion, Operation, Outcome, is_answer
 from harness.core.operators import ACTION_S, COMPACT, operator_of
 from harness.core.protocols import Client, Evidence, HasCompaction, Limits
@@ -27,6 +28,7 @@ from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, gr
 from harness.engine import PreparedRun
 from harness.engine.clients import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads import FinalReads
+from harness.engine.fresh_clients import QUESTION_S
 from harness.engine.outdated_reads import outdated_reads
 from harness.engine.overload import OVERLOADED, Starvation
 from harness.engine.recovery import LIVENESS, START_PAUSE_S, STARTS
@@ -73,6 +75,7 @@ class Server:
         actions_s: how long each action took when it last succeeded.
         has_slow_syncs: whether the syncs of writes take time. Otherwise chance decides if an answer
             overtakes a sync in the background. The first try of a case saves this time.
+        stuck_clients: why the clients cannot continue, if the server serves only fresh ones.
     """
 
     def __init__(self, run: PreparedRun, cluster: Cluster) -> None:
@@ -88,6 +91,7 @@ class Server:
         self.actions_s: dict[str, float] = {}
         self.rng = derive(run.plan.spec.seed, "writes beside actions")
         self.has_slow_syncs = True
+        self.stuck_clients = ""
         self._logged, self._trouble = 0, DiskTrouble()
 
     def actions(self) -> list[str]:
@@ -124,6 +128,21 @@ class Server:
         if not asked_ns <= saved.now_ns - timeline.origin_ns <= timeline.ended_ns:
             raise EnvironmentFailure("crash:every needs a node with the clock of this machine")
         return saved
+
+    async def ask_fresh_clients(self, limit_s: float) -> None:
+        """Sets :attr:`stuck_clients` if only clients in a new process are served."""
+        if (start_clients := self.run.fresh_clients()) is None:
+            return
+        with suppress(HarnessError):
+            async with start_clients(self.cluster) as fresh:
+                await fresh.await_ready(self.cluster, limit_s)
+            with suppress(NodeFailure):  # The server may refuse only writes, or has just returned.
+                await self.run.target.await_ready(self.cluster, limit_s)
+                return
+            self.stuck_clients = "the server serves only fresh clients, so the driver got stuck"
+            watch = ClientWatch.current()
+            for blockage in watch.blockages()[:1] if watch else ():
+                self.stuck_clients += f": {blockage}"
 
     def new_output(self) -> list[str]:
         """The lines that the server has logged since the last call."""
@@ -376,6 +395,10 @@ class _Steps:
         if self.server.starvation.is_mostly_starved(self.timeline.began_ns, self.timeline.now()):
             words, is_judged = f"{words}, and {OVERLOADED}", False
         is_judged = is_judged and bool(self.wait_s and self.timeline.began_ns)
+        if is_judged and self.is_patient and not self.timeline.life.error:
+            await self.server.ask_fresh_clients(min(self.wait_s, QUESTION_S))
+        if self.server.stuck_clients:
+            self._end("", self.server.stuck_clients)
         self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_judged else "", words)
 
     def _exited(self, kind: str, did: str) -> None:

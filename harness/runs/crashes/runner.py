@@ -28,7 +28,14 @@ from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine.clients import Pace
-from harness.engine.conduct import Load, PreparedRun, provisioned, start, with_time_to_recover
+from harness.engine.conduct import (
+    Load,
+    PreparedRun,
+    provisioned,
+    start,
+    watching_clients,
+    with_time_to_recover,
+)
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.engine.settings import ask_settings
@@ -90,7 +97,10 @@ class Runner:
         """Searches until the time limit. Calls ``report`` often, or else notes the progress."""
         run, journal, spec = self.run, self.journal, self.run.plan.spec
         journal.phase("set-up")
-        async with provisioned(run, self.folder, secrets.token_hex(4), journal) as cluster:
+        async with (
+            watching_clients(run, journal),
+            provisioned(run, self.folder, secrets.token_hex(4), journal) as cluster,
+        ):
             server = Server(run, cluster)
             await self._set_up(server)
             rng = derive(spec.seed, "recording")

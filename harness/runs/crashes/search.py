@@ -185,11 +185,12 @@ class Search:
 
     async def explore(self, is_over: Callable[[], bool]) -> None:
         """Tries cases until none is left, or the time is over."""
-        while self._queue and not is_over():
+        while self._queue and not (is_over() or self.server.stuck_clients):
             group, case = self._queue.take()
             began_ns = case.base.now()
             await self._visit(group, case)
             self._queue.charge(group, case.base.now() - began_ns)
+        self.tally.obstacle = self.server.stuck_clients or self.tally.obstacle
 
     async def _visit(self, group: Group, case: Case) -> None:
         self.server.has_slow_syncs = False

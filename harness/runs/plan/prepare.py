@@ -71,8 +71,10 @@ class SystemRun(PreparedRun):
     async def _fresh_clients(self, cluster: Cluster) -> AsyncIterator[Clients]:
         from harness.runs.plan.fresh_process import FreshProcess  # Few runs need it.
 
-        async with aclosing(FreshProcess(cast(CustomTarget, self.target), cluster)) as fresh:
-            await fresh.start(self.plan, self._progress[-1])
+        target = cast(CustomTarget, self.target)
+        async with aclosing(FreshProcess(target, cluster)) as fresh:
+            # A search of crash states has no load, before which the progress would be noted.
+            await fresh.start(self.plan, (self._progress or [target.progress()])[-1])
 
             def take_over() -> None:
                 self._elsewhere.append(fresh.client)
