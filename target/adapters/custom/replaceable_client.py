@@ -7,6 +7,7 @@ from collections.abc import Callable
 from harness.core.cluster import Cluster
 from harness.core.operations import Call, Completion, is_answer
 from harness.core.protocols import Client
+from harness.core.traits import ClientTraits
 from harness.target.adapters.closing import Closing
 
 MakeClient = Callable[[Cluster, str, int], Client]
@@ -30,8 +31,7 @@ class ReplaceableClient(Closing):
 
     async def await_started(self) -> None:
         """Waits until the client can send a call."""
-        if wait := getattr(self._client, "await_started", None):
-            await wait()
+        await ClientTraits.of(self._client).await_started()
 
     async def invoke(self, call: Call, timeout_s: float) -> Completion:
         """Makes the call."""
