@@ -140,6 +140,7 @@ class FinalReads:
             return False
         left = await self._make(steps)
         if left and not self.is_stuck:
+            await self._doubt_clients(left[0][0])  # Few keys make too few calls to cause this.
             with suppress(NodeFailure):
                 await self.target.await_ready(self.cluster, READY_S)
                 self.silent.clear()
@@ -240,7 +241,8 @@ class FinalReads:
             self._unanswered.clear()
         else:
             self._unanswered.append(node)
-            await self._doubt_clients(call)
+            if len(self._unanswered) >= LEAST_CALLS and {*self._unanswered} >= {*self.nodes}:
+                await self._doubt_clients(call)
         return done
 
     async def _doubt_clients(self, call: Call) -> None:
@@ -248,18 +250,17 @@ class FinalReads:
         fresh = self.fresh
         if fresh is None or self.is_stuck or self._has_doubted:
             return
-        if len(self._unanswered) >= LEAST_CALLS and {*self._unanswered} >= {*self.nodes}:
-            self._has_doubted = True
-            repeated = fresh.repetition(call)
-            # Of several client processes, only the one with these clients may be stuck.
-            usual = partial(at_any, self.nodes, partial(self._is_answered_again, call))
-            if await fresh.take_over(
-                repeated or fresh.readiness(QUESTION_S), None, usual if repeated else None
-            ):
-                self._has_doubted = False
-                self._unanswered.clear()
-                self.silent.clear()
-                self.until_ns = self.journal.now() + PATIENCE_NS
+        self._has_doubted = True
+        repeated = fresh.repetition(call)
+        # Of several client processes, only the one with these clients may be stuck.
+        usual = partial(at_any, self.nodes, partial(self._is_answered_again, call))
+        if await fresh.take_over(
+            repeated or fresh.readiness(QUESTION_S), None, usual if repeated else None
+        ):
+            self._has_doubted = False
+            self._unanswered.clear()
+            self.silent.clear()
+            self.until_ns = self.journal.now() + PATIENCE_NS
 
     async def _is_answered_again(self, read: Call, node: str) -> bool:
         """Repeats a read with the client of a node. It is not recorded."""

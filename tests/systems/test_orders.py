@@ -94,7 +94,8 @@ def _images(tmp_path, monkeypatch, image, postgresql):
         'CMD ["sh", "/docker-entrypoint-initdb.d/postgresql.sh", "/data"]',
     }
     for name, ending in endings.items():
-        monkeypatch.setenv(name, f"quorum-test-orders:{name}")
+        # Another process may run the other test with these images.
+        monkeypatch.setenv(name, f"quorum-test-orders-{os.getpid()}:{name}")
         (root.parent / "Dockerfile").write_text(f"FROM {image}\nCOPY root /\n{ending}\n")
         subprocess.run(["docker", "build", "-t", os.environ[name], root.parent], check=True)
     yield
