@@ -90,6 +90,16 @@ class GroupedCommand(click.Command):
                     formatter.write_dl(shown, col_max=20)
 
 
+class _RepeatedPaths(click.Option):
+    """An option that can be repeated. Unlike with ``multiple``, its value stays one text."""
+
+    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:  # noqa: ARG002
+        parser.add_option(obj=self, opts=self.opts, dest=self.name, action="append")
+
+    def type_cast_value(self, ctx: click.Context, value: Any) -> Any:
+        return super().type_cast_value(ctx, join_paths(value) if isinstance(value, list) else value)
+
+
 out_option = click.option(
     "--out", type=click.Path(path_type=Path), default=Path("runs"), help="The folder of all runs."
 )
@@ -156,11 +166,10 @@ def spec_options(*chosen: str, **defaults: Any) -> Callable[[Command], Command]:
                 continue
             option = option_of(field)
             default = defaults.get(field.name, field.default)
-            is_list = field.name == "compose"
             command = click.option(
                 flag,
                 field.name,
-                default=(default or None) if option.choices or is_list else _typed(default),
+                default=(default or None) if option.choices else _typed(default),
                 show_default=bool(default),
                 help=option.help,
                 shell_complete=None if option.choices else complete,
@@ -189,7 +198,7 @@ def _kind(
     if name == "nodes" and not names_allowed:
         return {"type": click.IntRange(1, 9)}
     if name == "compose":
-        return {"multiple": True, "callback": lambda _context, _option, paths: join_paths(paths)}
+        return {"cls": _RepeatedPaths}
     if kind is bool:
         return {"is_flag": True}
     if option.choices:
