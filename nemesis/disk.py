@@ -8,7 +8,7 @@ is bad could not restart. So kills and disk faults never hit the same server at 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal
@@ -25,24 +25,22 @@ from harness.nemesis.faults import (
     POLL_S,
     having,
     in_state,
-    not_back,
     on_all,
     reasons,
     required,
     serving,
     state_of,
-    until,
 )
 from harness.nemesis.intact import BEHIND, DAMAGED, ask_non_voters, leaves_majority, unrepaired
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.repair import Repair, accepts
 from harness.nemesis.selectors import DOWN, ServerFault, few, minority
+from harness.nemesis.servers import restart
 
 EFFECT_LIMIT_S = 6.0
 """The maximum time that a fault waits until it has affected every selected server."""
 PAUSE_LIMIT_S = 25.0
 """How long a disk fault waits for its effect if another fault has paused a selected server."""
-UNDO_LIMIT_S = 10.0
 AFTER_ERRORS_S = 0.7
 """How long a real server that has survived refused writes can write again before it is killed."""
 FILL_S = 0.5
@@ -86,32 +84,6 @@ class CrashRiskFault(ServerFault):
                 break
             await asyncio.sleep(POLL_S)
         return not late
-
-    async def restart(self, context: FaultContext, done: str, nodes: Iterable[str]) -> Proof:
-        """Restarts servers that have exited, until all ``nodes`` serve.
-
-        Nodes that another fault has paused or keeps down are left out. ``done`` is the beginning of
-        the proof's text, such as ``the disks work again``.
-        """
-        context.release(DOWN)
-        waiting, started = tuple(nodes), dict[str, None]()
-        failed: dict[str, BaseException] = {}
-
-        async def missing() -> tuple[str, ...]:
-            nonlocal waiting, failed
-            free = [node for node in waiting if node not in context.held(DOWN)]
-            gone = await in_state(context, free, "gone")
-            started.update(dict.fromkeys(gone))
-            failed = await on_all(context.cluster.processes.start, gone)
-            served = await serving(context, free)
-            silent = [node for node in free if node not in served]
-            waiting = tuple([it for it in silent if await state_of(context, it) != "stopped"])
-            return waiting
-
-        if await until(missing, UNDO_LIMIT_S, none=True):
-            return Proof(False, reasons(failed)) if failed else not_back(waiting)
-        words = f"{done}; restarted: {' '.join(started)}" if started else done
-        return Proof(True, words, {"started": tuple(started)})
 
 
 class ShortageFault(CrashRiskFault):
@@ -181,7 +153,7 @@ class ShortageFault(CrashRiskFault):
         if failed:
             return Proof(False, reasons(failed))
         nodes = self.nodes if self.may_exit_later else await self._failing(context)
-        return await self.restart(context, self.undone, nodes)
+        return await restart(context, nodes, self.undone)
 
     async def _failing(self, context: FaultContext) -> list[str]:
         """The servers that have exited, or that got an error and may be about to exit."""
@@ -395,7 +367,7 @@ class DamageFault(CrashRiskFault):
         done = "the disks work again"
         if disks and left:
             done = f"damage may be left at {' '.join(sorted(left))}"
-        return await self.restart(context, done, await self.gone(context))
+        return await restart(context, await self.gone(context), done)
 
     async def _repair(self, context: FaultContext, disks: KeepsBackups, node: str) -> None:
         if await state_of(context, node) == "stopped":

@@ -22,7 +22,6 @@ from harness.core.units import MILLISECOND, SECOND
 from harness.core.values import Value, freeze
 from harness.nemesis.faults import (
     let_go,
-    not_back,
     on_all,
     one_by_one,
     reasons,
@@ -32,8 +31,8 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.planner import Draft, Family, Story
 from harness.nemesis.selectors import DOWN, WHO, ServerFault, count_of, majority
+from harness.nemesis.servers import restart, running
 
-UNDO_LIMIT_S = 10.0
 FIRST_READ_S, READING_S, READ_KEYS = 4.0, 0.2, 4
 """After a power loss, how long writes wait for the first read, and for reads of the last keys."""
 
@@ -87,29 +86,19 @@ class KillFault(ServerFault):
         return Proof(True, f"{' '.join(self.down)} stayed down", figures)
 
     async def end(self, context: FaultContext) -> Proof:
-        """Restarts the servers. Checks that each runs as a new process."""
-        start = partial(let_go, context, DOWN, context.cluster.processes.start)
+        """Restarts the servers, and checks that they run."""
+        processes = context.cluster.processes
         nodes = tuple(dict.fromkeys((*self.down, *self.before)))
-        failed = await one_by_one(start, nodes, self.gap_ms)
-        context.release(DOWN)
-        now: dict[str, ProcessState] = {}
-
-        async def missing() -> list[str]:
-            for node in nodes:
-                now[node] = await context.cluster.processes.state(node)
-            return [it for it in nodes if it not in context.held(DOWN) and not is_back(it)]
-
-        def is_back(node: str) -> bool:
-            new = node not in self.killed or now[node].starts > self.before[node].starts
-            return new and now[node].state != "gone"
-
-        rest = await until(missing, UNDO_LIMIT_S, none=True)
-        figures = {"pids": freeze({node: state.pid for node, state in now.items()})}
-        if failed:
-            return Proof(False, f"not restarted: {reasons(failed)}", figures)
-        if rest:
-            return not_back(rest)
-        return Proof(True, f"running again: {' '.join(now)}" if now else "nothing killed", figures)
+        start = partial(let_go, context, DOWN, processes.start)
+        if failed := await one_by_one(start, nodes, self.gap_ms):
+            context.release(DOWN)
+            return Proof(False, f"not restarted: {reasons(failed)}")
+        words = f"running again: {' '.join(nodes)}" if nodes else "nothing killed"
+        proof = await restart(context, nodes, words, running)
+        if not proof.holds:
+            return proof
+        pids = {node: (await processes.state(node)).pid for node in nodes}
+        return Proof(True, words, {"pids": freeze(pids)})
 
 
 class PowerFault(KillFault):

@@ -25,11 +25,13 @@ from harness.nemesis.faults import (
     reasons,
     until,
 )
-from harness.nemesis.kill import UNDO_LIMIT_S, Kill
+from harness.nemesis.kill import Kill
 from harness.nemesis.planner import Draft, Story
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
 from harness.nemesis.rounds.threads import ThreadsFault
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
+
+UNDO_LIMIT_S = 10.0
 
 
 class PauseFault(ServerFault):

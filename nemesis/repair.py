@@ -8,7 +8,9 @@ is used only if the history shows that no acknowledged write depends on this ser
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
+from harness.analysis.restarts import Serving, bring_back
 from harness.core.power import KeepsBackups
 from harness.core.protocols import FaultContext
 from harness.nemesis.faults import serving, state_of, until
@@ -81,14 +83,9 @@ class Repair:
         return self.context.seen.has_answered(self.node, self.since_ns)
 
     async def _starts(self) -> bool:
-        context, node = self.context, self.node
-        await context.cluster.processes.start(node)
-
-        async def is_decided() -> bool:
-            is_gone = await state_of(context, node) == "gone"
-            return is_gone or await accepts(context, node, self.since_ns)
-
-        return await until(is_decided, START_S) and await state_of(context, node) != "gone"
+        serves = partial(accepts, self.context, self.node, self.since_ns)
+        result = await bring_back(self.context.cluster, self.node, serves, START_S)
+        return isinstance(result, Serving)
 
     async def _others_have_all(self) -> bool:
         """Whether the other nodes acknowledge a write under a leader while the server is down.

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar, Literal
 
+from harness.analysis.restarts import bring_back
 from harness.core.cluster import ProcessControl
 from harness.core.errors import EnvironmentFailure
 from harness.core.faults import Effect, Proof
@@ -20,7 +21,6 @@ from harness.nemesis.faults import (
     Times,
     in_state,
     let_go,
-    not_back,
     on_all,
     serving,
     state_of,
@@ -30,6 +30,7 @@ from harness.nemesis.faults import (
 from harness.nemesis.kill import KillFault
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.selectors import DOWN, PAUSED, ServerFault
+from harness.nemesis.servers import restart, running
 
 ROUND_LIMIT_S = 25.0
 UNDO_LIMIT_S = 5.0
@@ -188,9 +189,8 @@ class RollingFault(ServerFault):
             await processes.kill(node)
         if await state_of(context, node) != "gone":
             raise EnvironmentFailure("still runs")
-        await processes.start(node)
         # Without a majority the node may not serve in time. The next one is restarted all the same.
-        await until(partial(serving, context, (node,)), SERVE_LIMIT_S)
+        await bring_back(context.cluster, node, partial(serving, context, (node,)), SERVE_LIMIT_S)
         after = await processes.state(node)
         if after.starts == before.starts:
             raise EnvironmentFailure("did not restart")
@@ -228,22 +228,19 @@ class RollingFault(ServerFault):
         """Stops the background task. Restarts or resumes the server whose turn it was."""
         await stop(self.tasks)
         context.release(self.claim)
-        processes = context.cluster.processes
-        wrong, undo, words = "gone", processes.start, "every server runs"
-        if self.pause_ms:
-            wrong, undo, words = "stopped", processes.resume, "no server is paused"
+        if not self.pause_ms:
+            proof = await restart(context, self.order, "every server runs", running)
+            return Proof(True, proof.words) if proof.holds else proof
 
-        async def left() -> list[str]:
-            free = [node for node in self.order if node not in context.held(self.claim)]
-            found = await in_state(context, free, wrong)
-            for node in found:
-                await undo(node)
-            return found
+        async def resume_paused() -> list[str]:
+            free = [node for node in self.order if node not in context.held(PAUSED)]
+            paused = await in_state(context, free, "stopped")
+            for node in paused:
+                await context.cluster.processes.resume(node)
+            return paused
 
-        rest = await until(left, UNDO_LIMIT_S, none=True)
-        if rest and not self.pause_ms:
-            return not_back(rest)
-        return Proof(not rest, f"{' '.join(rest)} still paused" if rest else words)
+        rest = await until(resume_paused, UNDO_LIMIT_S, none=True)
+        return Proof(not rest, f"{' '.join(rest)} still paused" if rest else "no server is paused")
 
 
 async def paused_or_gone(context: FaultContext, node: str) -> bool:

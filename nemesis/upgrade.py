@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import partial
 
-from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
+from harness.analysis.exits import Exited
+from harness.analysis.restarts import bring_back
 from harness.core.cluster import ChangesVersion
 from harness.core.errors import NodeFailure
 from harness.core.faults import Effect, Proof
@@ -16,7 +16,7 @@ from harness.core.protocols import ExternalContainers, FaultContext, Resolved, T
 from harness.core.traits import TargetTraits
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
-from harness.nemesis.faults import REFUSED, in_state, required, serving, stop, until
+from harness.nemesis.faults import REFUSED, required, serving, stop
 from harness.nemesis.planner import Draft, Family
 from harness.nemesis.restart import SERVE_LIMIT_S, STOP_S, RollingFault
 from harness.nemesis.selectors import DOWN
@@ -92,17 +92,16 @@ async def _change(context: FaultContext, node: str, *, new: bool) -> str:
 
 async def _restart(context: FaultContext, node: str) -> None:
     """Restarts a server, and waits for it. Raises NodeFailure if it exits."""
-    processes, log = context.cluster.processes, context.cluster.home(node) / "log.txt"
     context.effects.begin(Effect.RESTARTED, (node,))
-    await processes.stop(node, STOP_S)
-    offset = log_size(log)
-    await processes.start(node)
-    await asyncio.sleep(START_S)
-    await until(partial(serving, context, (node,)), SERVE_LIMIT_S)
-    if await in_state(context, (node,), "gone"):
-        lines = lines_since(log, offset)
-        said = f"with “{quoted(lines[telling_line(lines)])}”" if lines else "without a message"
-        raise NodeFailure(f"the server exited {said}")
+    await context.cluster.processes.stop(node, STOP_S)
+
+    async def serves() -> bool:
+        await asyncio.sleep(START_S)
+        return bool(await serving(context, (node,)))
+
+    result = await bring_back(context.cluster, node, serves, SERVE_LIMIT_S)
+    if isinstance(result, Exited):
+        raise NodeFailure(f"the server exited {result.message}")
 
 
 class Upgrade(Family):

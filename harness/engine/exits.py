@@ -11,14 +11,11 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from harness.analysis.crash_log import (
-    crash_line,
-    exit_line,
-    is_by_design,
-    lines_since,
     log_size,
     quoted,
     telling_line,
 )
+from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, Setting, kind_of
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.effects import Effect
@@ -31,7 +28,6 @@ from harness.core.units import SECOND, show_ms
 from harness.core.values import Value, freeze
 from harness.core.verdict import CRASHES, REMARK, UNEXPLAINED_EXITS, Anomaly, CheckResult, Verdict
 from harness.engine.injection import Injector
-from harness.engine.signals import fatal_signal, is_deliberate, may_be_on_purpose
 
 LATE_EXIT_NS = 5 * SECOND
 """How long after a fault a real server may still exit because of an error that the fault caused."""
@@ -40,7 +36,6 @@ AFTERMATH_NS = 30 * SECOND
 QUOTED = 8
 SHOWN = 10
 
-CRASH, EXPECTED, UNEXPLAINED = "crash", "expected", "unexplained"
 _CHANGE_DATA = (Effect.SYNC_LOST, Effect.DISK_DAMAGED)
 
 
@@ -50,28 +45,25 @@ class Exit:
 
     Attributes:
         at_ns: when the harness noticed it, since the start of the load.
-        kind: :data:`CRASH` is a violation. :data:`EXPECTED` has a known, harmless reason.
-        message: the line of the log that says most about the reason.
-        lines: the lines of the log around ``message``.
         reason: why the server has ended, according to its supervisor or its exit code.
-        excuses: the faults that may explain a crash by a signal.
+        hit_by: the faults that have given it a reason to exit.
         follows: the fault that took another service away from it, if that explains the exit.
     """
 
     node: str
     at_ns: int
     kind: str
-    message: str
-    lines: tuple[str, ...]
+    exited: Exited
+    setting: Setting
     reason: str = ""
-    excuses: tuple[str, ...] = ()
+    hit_by: tuple[str, ...] = ()
     follows: str = ""
 
     def __str__(self) -> str:
         did = "crashed" if self.kind == CRASH else "exited"
-        said = f"with “{self.message}”" if self.message else "without a message"
+        said = self.exited.message
         if self.reason:  # The last line of a server that was killed explains nothing.
-            is_telling = self.kind == CRASH and self.message
+            is_telling = self.kind == CRASH and self.exited.lines
             said = f"{said} ({self.reason})" if is_telling else f"({self.reason})"
         return f"{self.node} {did} {show_ms(self.at_ns)} into the run {said}"
 
@@ -108,31 +100,25 @@ class Exits:
         ``restarted`` means that something other than the harness has already started a new server.
         """
         journal = self.injector.journal
-        lines = lines_since(self.injector.cluster.home(node) / "log.txt", log_offset)
-        crash = crash_line(lines)
-        place = telling_line(lines)
-        message = quoted(lines[place]) if lines else ""
-        first = max(0, min(len(lines) - QUOTED, place - 1))
-        around = tuple(map(quoted, lines[first : first + QUOTED]))
-        reason = quoted(lines[exit_line(lines)]) if lines else ""
-        said = reason if crash is not None else " ".join((reason, *lines[-1:]))
-        signal, faults = fatal_signal(exit_code, lines), self._hit_by(node)
-        is_bug = bool(signal) and not is_deliberate(signal, lines)
-        crashed = crash is not None or is_bug
-        # A server may call abort(3) on purpose, but no log line excuses another signal.
-        gave_up = is_by_design(said) and (not signal or may_be_on_purpose(signal, lines))
-        kind = EXPECTED
-        if not faults:
-            kind = self._kind(node, gave_up=gave_up, crashed=crashed, restarted=restarted)
-        if kind == CRASH and exit_code == 0 and node in possible_jobs(self.injector.cluster):
-            kind = UNEXPLAINED
-        found = Exit(node, journal.now(), kind, message, around, signal, faults if is_bug else ())
-        if not (faults or is_bug) and (follows := self._disturbed_by(node)):
-            kind, found = EXPECTED, replace(found, kind=EXPECTED, follows=follows)
+        cluster, target = self.injector.cluster, self.injector.target
+        processes = cluster.processes
+        exited = Exited.at(cluster, node, log_offset, exit_code)
+        hit_by = self._hit_by(node)
+        follows = "" if hit_by or exited.is_bug else self._disturbed_by(node)
+        setting = Setting(
+            was_hit=bool(hit_by),
+            lost_service=bool(follows),
+            stays_up=isinstance(target, StaysUp) and target.stays_up,
+            may_be_job=exit_code == 0 and node in possible_jobs(cluster),
+            was_disturbed=any(self._is_recent(one, AFTERMATH_NS) for one in self.injector.started),
+            # A supervisor also ends servers for its own reasons, such as a failed probe.
+            is_doubtful=restarted or isinstance(processes, Supervised) or self._repeats(node),
+        )
+        kind = kind_of(exited, setting)
+        found = Exit(node, journal.now(), kind, exited, setting, exited.signal, hit_by, follows)
         # A server that cannot start may be restarted hundreds of times.
-        is_first = all((it.node, it.kind) != (node, kind) for it in self.found)
-        is_news = is_first and not faults
-        processes = self.injector.cluster.processes
+        is_first = all((earlier.node, earlier.kind) != (node, kind) for earlier in self.found)
+        is_news = is_first and not hit_by
         if is_news and isinstance(processes, ExplainsExits):
             self._asking.append(asyncio.create_task(self._explain(len(self.found), processes)))
         elif is_news:
@@ -149,19 +135,6 @@ class Exits:
         """Waits for the supervisor's reasons for the exits so far."""
         for task in list(self._asking):
             await task
-
-    def _kind(self, node: str, *, gave_up: bool, crashed: bool, restarted: bool) -> str:
-        target, processes = self.injector.target, self.injector.cluster.processes
-        if isinstance(target, StaysUp) and target.stays_up:
-            return CRASH
-        disturbed = any(self._is_recent(it, AFTERMATH_NS) for it in self.injector.started)
-        if gave_up:
-            return EXPECTED if disturbed else UNEXPLAINED
-        if crashed:
-            return CRASH
-        # A supervisor also ends servers for its own reasons, such as a failed probe.
-        supervised = restarted or isinstance(processes, Supervised)
-        return UNEXPLAINED if disturbed or supervised or self._repeats(node) else CRASH
 
     def _repeats(self, node: str) -> bool:
         """Whether a real server has served nothing since its last exit, which was unexplained."""
@@ -208,15 +181,17 @@ class Exits:
         return ""
 
     def _judged(self, ended: Exit) -> Exit:
-        """Refused writes excuse no crash by a signal. Only a finished fault has all its effects."""
+        """Judges an exit again, because only a finished fault has recorded all its effects."""
 
         def only_refuses_writes(fault: str) -> bool:
             record = self.injector.records.get(fault.partition(".")[0])
             effects = {span.kind for span in record.spans(node=ended.node)} if record else set()
             return Effect.DISK_FAILING in effects and effects.isdisjoint(_CHANGE_DATA)
 
-        is_crash = ended.excuses and all(map(only_refuses_writes, ended.excuses))
-        return replace(ended, kind=CRASH) if is_crash else ended
+        if not (ended.hit_by and all(map(only_refuses_writes, ended.hit_by))):
+            return ended
+        setting = replace(ended.setting, only_refused_writes=True)
+        return replace(ended, kind=kind_of(ended.exited, setting))
 
     def _still_fails(self, node: str, fault: str) -> bool:
         """Whether a real server has served nothing since a recent fault ended.
@@ -280,7 +255,10 @@ def _more(count: int) -> str:
 
 def _anomaly(crash: Exit) -> Anomaly:
     sentence = f"{crash}."
-    steps = (sentence, *(f"Log of {crash.node}: {line.strip()}" for line in crash.lines))
+    lines = crash.exited.lines
+    first = max(0, min(len(lines) - QUOTED, telling_line(lines) - 1))
+    around = lines[first : first + QUOTED]
+    steps = (sentence, *(f"Log of {crash.node}: {quoted(line)}" for line in around))
     return Anomaly(
         findings.SERVER_CRASHED, sentence, at_ns=crash.at_ns, steps=steps, nodes=(crash.node,)
     )

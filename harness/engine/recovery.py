@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 
-from harness.analysis.crash_log import lines_since, quoted, telling_line
+from harness.analysis.crash_log import quoted
+from harness.analysis.exits import Exited
+from harness.analysis.restarts import STARTS, bring_back
 from harness.core import findings
 from harness.core.cluster import Cluster, HasDisks, Supervised
 from harness.core.errors import EnvironmentFailure, NodeFailure, named_in
@@ -22,8 +23,6 @@ LIVENESS = "liveness"
 WATCH_PERIOD_S = 0.1
 RESTART_S = 5.0
 """How long the engine watches whether a restarted server exits again."""
-STARTS, START_PAUSE_S = 3, 1.0
-"""How often a server that has exited is started between two faults, and the time in between."""
 DIAGNOSIS_S = 3.0
 """How long the engine still waits for a cluster that has refused to let a fault be undone."""
 
@@ -107,7 +106,7 @@ async def _is_dead(cluster: Cluster, not_back: Collection[str]) -> bool:
     """Whether all servers have exited, or one that a fault could not bring back."""
     with suppress(EnvironmentFailure):
         for node in not_back:
-            if (await cluster.processes.state(node)).state == "gone":
+            if await _is_gone(cluster, node):
                 return True
     return await all_exited(cluster)
 
@@ -136,21 +135,26 @@ async def restart_or_give_up(injector: Injector, end_load: Callable[[], None]) -
         return
     with suppress(EnvironmentFailure):  # The next fault reports a node that cannot be reached.
         for node in cluster.nodes:
-            if await _keeps_exiting(cluster, node):
+            if not await _is_gone(cluster, node):
+                continue
+            await _repair_disk(cluster, node)
+            if await _keeps_exiting(cluster, node, RESTART_S, STARTS):
                 injector.journal.note(f"{node} exited after {STARTS} starts, so the load ends.")
                 end_load()
                 return
 
 
-async def _keeps_exiting(cluster: Cluster, node: str) -> bool:
-    for _ in range(STARTS):
-        if (await cluster.processes.state(node)).state != "gone":
-            return False
-        await _repair_disk(cluster, node)
-        if not await _exits_again(cluster, node):
-            return False
-        await asyncio.sleep(START_PAUSE_S)
-    return True
+async def _keeps_exiting(cluster: Cluster, node: str, watch_s: float, starts: int = 1) -> bool:
+    """Restarts a server that has exited, and watches it for the whole time."""
+
+    async def never() -> bool:
+        return False
+
+    return isinstance(await bring_back(cluster, node, never, watch_s, starts=starts), Exited)
+
+
+async def _is_gone(cluster: Cluster, node: str) -> bool:
+    return (await cluster.processes.state(node)).state == "gone"
 
 
 async def _no_recovery(
@@ -174,9 +178,10 @@ async def _no_recovery(
     # A server that starts slowly also takes long to reach its damaged data.
     watch_s = max(RESTART_S, limit_s / 3) if injector.paced else RESTART_S
     for node in sorted(cluster.nodes, key=lambda node: (node in waiting, node in damaged)):
-        if not steps and (await cluster.processes.state(node)).state == "gone":
-            steps = (f"{node} had exited.", _last_words(cluster, node))
-        if await _exits_again(cluster, node, watch_s):
+        if not await _is_gone(cluster, node):
+            continue
+        steps = steps or (f"{node} had exited.", _last_words(cluster, node))
+        if await _keeps_exiting(cluster, node, watch_s):
             kind, nodes = findings.DOES_NOT_START_AGAIN, (node,)
             hit = [f"{it.kind} {it.id}" for it in records if _has_ended(it, node)]
             after = f" after {hit[-1]}" if hit else ""
@@ -208,7 +213,7 @@ async def _start_again(cluster: Cluster, nodes: Iterable[str]) -> None:
     starting.
     """
     for node in sorted(nodes):
-        if (await cluster.processes.state(node)).state == "gone":
+        if await _is_gone(cluster, node):
             await _repair_disk(cluster, node)
             await cluster.processes.start(node)
 
@@ -219,29 +224,17 @@ async def _repair_disk(cluster: Cluster, node: str) -> None:
             await cluster.disks.repair(node)
 
 
-async def _exits_again(cluster: Cluster, node: str, watch_s: float = RESTART_S) -> bool:
-    """Restarts a server if it has exited. Returns whether the restarted server exits, too."""
-    if (await cluster.processes.state(node)).state != "gone":
-        return False
-    await cluster.processes.start(node)
-    for _ in range(round(watch_s / WATCH_PERIOD_S)):
-        await asyncio.sleep(WATCH_PERIOD_S)
-        if (await cluster.processes.state(node)).state == "gone":
-            return True
-    return False
-
-
 async def check_alive(cluster: Cluster, problem: str) -> None:
     """Raises NodeFailure if a server has exited. The message contains the end of its log."""
     for node in cluster.nodes:
-        if (await cluster.processes.state(node)).state == "gone" and node in cluster.nodes:
+        if await _is_gone(cluster, node) and node in cluster.nodes:
             raise NodeFailure(f"{node} {problem}: {_last_words(cluster, node)}")
 
 
 def _last_words(cluster: Cluster, node: str) -> str:
     """A phrase for error messages that quotes the most telling line of the node's log."""
-    lines = lines_since(cluster.home(node) / "log.txt", 0)
-    if not lines:
+    exited = Exited.at(cluster, node)
+    if not exited.lines:
         return "its log is empty"
-    line = lines[telling_line(lines)]
-    return f"its log {'ends with' if line == lines[-1] else 'has'} “{quoted(line)}”"
+    is_last = exited.line == quoted(exited.lines[-1])
+    return f"its log {'ends with' if is_last else 'has'} “{exited.line}”"

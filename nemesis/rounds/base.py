@@ -20,7 +20,6 @@ from typing import TypeVar, cast
 from harness.core.cluster import (
     Link,
     LinkBehaviour,
-    PowerControl,
     SeesConnections,
     TakesHeldMessages,
 )
@@ -49,7 +48,6 @@ from harness.nemesis.faults import (
     having,
     in_state,
     let_go,
-    required,
     state_of,
     stop,
     until,
@@ -68,6 +66,7 @@ from harness.nemesis.rounds.pace import (
     writes_again,
 )
 from harness.nemesis.selectors import DOWN, LEADER_WAIT_S, Who
+from harness.nemesis.servers import crash, restart
 from harness.nemesis.shapes import between
 
 STEERING = "steering"
@@ -191,11 +190,7 @@ class RoundsFault(CrashRiskFault):
         if await state_of(context, node) != "running" or node in context.held(DOWN):
             return False
         self.take_down(context, node)
-        processes = context.cluster.processes
-        if power:
-            await required(processes, PowerControl, "nodes cannot lose their power").power_off(node)
-        else:
-            await processes.kill(node)
+        await crash(context, node, power=power)
         return True
 
     async def start(self, context: FaultContext, nodes: Iterable[str]) -> None:
@@ -346,7 +341,7 @@ class SteeringFault(RoundsFault):
 
         async def silent() -> list[str]:
             running = await in_state(context, sorted(self.starting), "running")
-            return [it for it in running if not await network.listening(it)]
+            return [node for node in running if not await network.listening(node)]
 
         began = loop.time()
         with suppress(*REFUSED):
@@ -453,7 +448,7 @@ class SteeringFault(RoundsFault):
     async def end(self, context: FaultContext) -> Proof:
         """Releases all links and restarts killed servers. Checks that probes pass."""
         await self.stop_rounds(context)
-        restarted = await self.restart(context, "probes pass all links", self.killed)
+        restarted = await restart(context, self.killed, "probes pass all links")
         blocked = self.links
 
         async def still_blocked() -> frozenset[Link]:

@@ -19,6 +19,7 @@ from harness.nemesis.faults import Ms, having, required, stop, until
 from harness.nemesis.planner import log_uniform
 from harness.nemesis.rounds.base import RoundsFault, compact
 from harness.nemesis.selectors import DOWN
+from harness.nemesis.servers import crash, restart
 
 CHANCE = 0.35
 """The probability of a crash at a point that is due.
@@ -107,11 +108,8 @@ class RandomCrashFault(RoundsFault):
         self.points[point] += 1
         if node not in self.down:
             self.take_down(context, node)
-        if power and isinstance(processes, PowerControl):
-            lost = await processes.power_off(node)
-            self.lost_bytes += lost
-        else:
-            await processes.kill(node)
+        lost = await crash(context, node, power=power and isinstance(processes, PowerControl))
+        self.lost_bytes += lost
         await stalls_of(context).stall(node, 0)
 
     async def prove(self, context: FaultContext) -> Proof:
@@ -137,7 +135,7 @@ class RandomCrashFault(RoundsFault):
             # A server that has just stalled cannot continue.
             if point := await stalls_of(context).stall(node, 0):
                 await self.crash(context, node, point, power=self.how == "power")
-        return await self.restart(context, "no server stalls any more", self.killed)
+        return await restart(context, self.killed, "no server stalls any more")
 
 
 def stalls_of(context: FaultContext) -> StallsDisks:

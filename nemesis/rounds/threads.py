@@ -42,6 +42,7 @@ from harness.nemesis.faults import (
 from harness.nemesis.planner import log_uniform
 from harness.nemesis.rounds.base import RoundsFault
 from harness.nemesis.selectors import DOWN
+from harness.nemesis.servers import restart
 
 REPORT_S, AIM_S, TURN_S = 0.25, 0.05, 2.0
 GAP_NS = MILLISECOND // 4, 20 * MILLISECOND
@@ -189,7 +190,7 @@ class _AtFunctions(RoundsFault):
         self.troubles = await on_all(release, self.order) | self.troubles
         words = f"no breakpoint is left in {sum(restored)} process{'es' * (sum(restored) != 1)}"
         if self.troubles or self.killed:
-            proof = await self.restart(context, words, {**self.killed, **self.troubles})
+            proof = await restart(context, {**self.killed, **self.troubles}, words)
             lost = f"{reasons(self.troubles)}. Without its tracer, a server is killed"
             return Proof(False, lost) if self.troubles else proof
         return Proof(True, words)

@@ -10,11 +10,11 @@ from functools import wraps
 import pytest
 
 import harness
+from harness.analysis.signals import fatal_signal
 from harness.core.cluster import Provision
 from harness.core.errors import NodeFailure, UsageError
 from harness.core.operations import CRITICAL, Call, Outcome
 from harness.engine.conduct import releasing, start
-from harness.engine.signals import fatal_signal
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from tests.cli.commands import ROOT, need

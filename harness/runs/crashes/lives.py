@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Collection, Coroutine, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
+from functools import partial
 from statistics import median
-from typing import Any, cast
+from typing import NoReturn, cast
 
-from harness.analysis.crash_log import lines_since, log_size, quoted, telling_line
+from harness.analysis.crash_log import lines_since, log_size, quoted
+from harness.analysis.exits import CRASH, Exited, Setting, kind_of
+from harness.analysis.restarts import START_PAUSE_S, STARTS, bring_back
 from harness.core import findings
 from harness.core.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble, SeesConnections
@@ -31,7 +34,7 @@ from harness.engine.final_reads import FinalReads
 from harness.engine.fresh_clients import QUESTION_S
 from harness.engine.outdated_reads import outdated_reads
 from harness.engine.overload import OVERLOADED, Starvation
-from harness.engine.recovery import LIVENESS, START_PAUSE_S, STARTS
+from harness.engine.recovery import LIVENESS
 from harness.runs.crashes.timeline import (
     BESIDE,
     LISTEN,
@@ -249,19 +252,23 @@ class _Steps:
         """Starts the server. If it exits, a patient operator tries again."""
         timeline = self.timeline
         TargetTraits.of(self.target).forget_set_up(timeline.ready_ns is None)
-        for attempt in range(STARTS if self.is_patient and not timeline.life.error else 1):
-            await asyncio.sleep(START_PAUSE_S if attempt and not self.spec.is_embedded else 0)
-            await self.cluster.processes.start(self.node)
-            try:
-                if await self._unless_exit(self._ready(calls=calls)):
-                    if timeline.ready_ns is None:
-                        timeline.ready_ns = timeline.now()
-                    return
-            except NodeFailure as failure:
-                # A client's set-up need not work after a part of it was done.
-                words = str(failure).partition("\n")[0].partition(": ")[2]
-                await self._unserved("call", words, is_judged=timeline.ready_ns is not None)
-        self._exited(findings.DOES_NOT_START_AGAIN, "exits before its first answer")
+        try:
+            result = await bring_back(
+                self.cluster,
+                self.node,
+                partial(self._serves_unless_exit, calls=calls),
+                limit_s=0,  # The test has its own limit.
+                starts=STARTS if self.is_patient and not timeline.life.error else 1,
+                pause_s=0 if self.spec.is_embedded else START_PAUSE_S,
+            )
+        except NodeFailure as failure:
+            # A client's set-up need not work after a part of it was done.
+            words = str(failure).partition("\n")[0].partition(": ")[2]
+            await self._unserved("call", words, is_judged=timeline.ready_ns is not None)
+        if isinstance(result, Exited):
+            self._exited(result, findings.DOES_NOT_START_AGAIN, "exits before its first answer")
+        if timeline.ready_ns is None:
+            timeline.ready_ns = timeline.now()
 
     async def _ready(self, *, calls: bool) -> None:
         network = self.cluster.network
@@ -275,8 +282,8 @@ class _Steps:
         if calls:
             await self.target.await_ready(self.cluster, self.wait_s)
 
-    async def _unless_exit(self, work: Coroutine[Any, Any, None]) -> bool:
-        task = asyncio.create_task(work)
+    async def _serves_unless_exit(self, *, calls: bool) -> bool:
+        task = asyncio.create_task(self._ready(calls=calls))
         try:
             while not (await asyncio.wait([task], timeout=POLL_S + self._step_s() / 4))[0]:
                 if await self._has_exited():
@@ -386,9 +393,11 @@ class _Steps:
             raise _Ended
         return worst
 
-    async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> None:
-        if await self._has_exited():
-            self._exited(findings.SERVER_CRASHED, "exited")
+    async def _unserved(self, kind: str, error: str | None, *, is_judged: bool = True) -> NoReturn:
+        state = await self.cluster.processes.state(self.node)
+        if state.state == "gone":
+            self._keep_output()
+            self._exited(Exited(self.lines, state.exit_code), findings.SERVER_CRASHED, "exited")
         error = quoted((error or "no answer").removeprefix(f"{self.node}: "))
         waited = f"{round(self.wait_s, 1):g} s"
         words = f"{self.node} runs, but a {kind} still fails after {waited}: “{error}”"
@@ -401,18 +410,29 @@ class _Steps:
             self._end("", self.server.stuck_clients)
         self._end(findings.NO_PROGRESS_AFTER_THE_HEAL if is_judged else "", words)
 
-    def _exited(self, kind: str, did: str) -> None:
-        self._keep_output()
-        lines = self.lines
-        said = f"with “{quoted(lines[telling_line(lines)])}”" if lines else "without a message"
-        self._end(kind, f"{self.node} {did} {said}")
+    def _exited(self, exited: Exited, kind: str, did: str) -> NoReturn:
+        """Ends the life. Without a disk error, a server that never starts is always a violation."""
+        error = self.timeline.life.error
+        # A failed sync also discards data.
+        only_refused = error is not None and not error.name.startswith("sync")
+        setting = Setting(was_hit=error is not None, only_refused_writes=only_refused)
+        is_crash = kind_of(exited, setting) == CRASH
+        words = f"{self.node} {did} {exited.message}"
+        if error and is_crash:
+            self._fail(findings.SERVER_CRASHED, f"{words} ({exited.signal})")
+        self._end(kind if is_crash or kind == findings.DOES_NOT_START_AGAIN else "", words)
 
-    def _end(self, kind: str, words: str) -> None:
+    def _end(self, kind: str, words: str) -> NoReturn:
         """Ends a life in which the server does not serve. A disk error allows that."""
-        timeline, result = self.timeline, CheckResult(LIVENESS, Verdict.UNKNOWN, words)
+        if self.timeline.life.error:
+            raise _Ended
+        self._fail(kind, words)
+
+    def _fail(self, kind: str, words: str) -> NoReturn:
+        """Ends the life with a violation, or without a verdict if ``kind`` is empty."""
+        result = CheckResult(LIVENESS, Verdict.UNKNOWN, words)
         if kind:
-            anomaly = Anomaly(kind, f"{words}.", at_ns=timeline.now(), nodes=(self.node,))
+            anomaly = Anomaly(kind, f"{words}.", at_ns=self.timeline.now(), nodes=(self.node,))
             result = CheckResult(LIVENESS, Verdict.INVALID, words, (anomaly,))
-        if not timeline.life.error:
-            timeline.failure = Failure(result, self.is_patient)
+        self.timeline.failure = Failure(result, self.is_patient)
         raise _Ended

@@ -6,10 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.analysis.exits import CRASH, EXPECTED
 from harness.core.operations import Call, Operation, Outcome
 from harness.core.reference_counts import MAY_EXIT
 from harness.core.units import SECOND
-from harness.engine.exits import CRASH, EXPECTED, Exits
+from harness.engine.exits import Exits
 
 
 @pytest.mark.parametrize(

@@ -82,7 +82,7 @@ def test_an_exit_does_not_quote_the_crash_of_an_earlier_process(tmp_path):
         with (tmp_path / "log.txt").open("a") as log:
             print(message, file=log)
         exits.add_next("n1")
-    assert [found.message for found in exits.found] == messages
+    assert [found.exited.line for found in exits.found] == messages
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.analysis.exits import CRASH, EXPECTED
 from harness.analysis.reachability import cut_off, spared_majority
 from harness.core.errors import UsageError
 from harness.core.fault_names import fault_id, fault_name
@@ -19,7 +20,7 @@ from harness.core.reference_counts import ReferenceCounts
 from harness.core.services import Service
 from harness.core.units import SECOND
 from harness.engine.aiming import Aiming
-from harness.engine.exits import CRASH, EXPECTED, Exits
+from harness.engine.exits import Exits
 from harness.nemesis.shapes import across
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from

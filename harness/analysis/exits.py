@@ -1,0 +1,124 @@
+"""What the end of a server means, if the harness did not end it.
+
+:data:`RULES` is the table of docs/verdicts.md. Runs and searches of crash states both use it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from harness.analysis.crash_log import (
+    crash_line,
+    exit_line,
+    is_by_design,
+    lines_since,
+    quoted,
+    telling_line,
+)
+from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
+from harness.core.cluster import Cluster
+
+CRASH = "crash"
+"""An exit that is a violation."""
+EXPECTED = "expected"
+"""An exit with a known, harmless reason."""
+UNEXPLAINED = "unexplained"
+
+
+@dataclass(frozen=True, slots=True)
+class Exited:
+    """A server has ended. ``lines`` are the end of what it has logged."""
+
+    lines: Sequence[str]
+    exit_code: int | None = None
+
+    @classmethod
+    def at(
+        cls, cluster: Cluster, node: str, log_offset: int = 0, exit_code: int | None = None
+    ) -> Exited:
+        """The exit of a server whose output begins at ``log_offset`` in the log of its node."""
+        return cls(lines_since(cluster.home(node) / "log.txt", log_offset), exit_code)
+
+    @property
+    def signal(self) -> str:
+        """The name of the signal by which the server has crashed. Empty if there was none."""
+        return fatal_signal(self.exit_code, self.lines)
+
+    @property
+    def line(self) -> str:
+        """The line that says most about the reason. Empty if the server has logged nothing."""
+        return quoted(self.lines[telling_line(self.lines)]) if self.lines else ""
+
+    @property
+    def message(self) -> str:
+        """The end of a sentence such as "n1 exited …"."""
+        return f"with “{self.line}”" if self.lines else "without a message"
+
+    @property
+    def is_bug(self) -> bool:
+        """Whether a signal has ended the server, and not an abort(3) after a logged error."""
+        signal = self.signal
+        return bool(signal) and not is_deliberate(signal, self.lines)
+
+    @property
+    def has_crashed(self) -> bool:
+        """Whether this was a bug, an uncaught exception, a panic or a failed assertion."""
+        return self.is_bug or crash_line(self.lines) is not None
+
+    @property
+    def gave_up(self) -> bool:
+        """Whether the last message has a reason for which some systems exit on purpose.
+
+        A server may call abort(3) on purpose, but no log line excuses another signal.
+        """
+        signal = self.signal
+        if not self.lines or (signal and not may_be_on_purpose(signal, self.lines)):
+            return False
+        reason = quoted(self.lines[exit_line(self.lines)])
+        if crash_line(self.lines) is None:
+            reason += f" {self.lines[-1]}"
+        return is_by_design(reason)
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """What is known about a server at the time of its exit.
+
+    Attributes:
+        was_hit: whether a fault has given it a reason to exit.
+        only_refused_writes: whether these faults have only made writes fail, and changed no data.
+        lost_service: whether a fault has recently disturbed another service.
+        stays_up: whether the target promises that its servers never exit.
+        may_be_job: whether it may be a program that ends when its work is done.
+        was_disturbed: whether any fault was in force recently.
+        is_doubtful: whether a supervisor may have ended it, or it has served nothing since its
+            last unexplained exit.
+    """
+
+    was_hit: bool = False
+    only_refused_writes: bool = False
+    lost_service: bool = False
+    stays_up: bool = False
+    may_be_job: bool = False
+    was_disturbed: bool = False
+    is_doubtful: bool = False
+
+
+RULES: Sequence[tuple[Callable[[Exited, Setting], bool], str]] = (
+    (lambda exited, setting: setting.only_refused_writes and exited.is_bug, CRASH),
+    (lambda _, setting: setting.was_hit, EXPECTED),
+    (lambda exited, setting: setting.lost_service and not exited.is_bug, EXPECTED),
+    (lambda _, setting: setting.stays_up, CRASH),
+    (lambda exited, setting: exited.gave_up and setting.was_disturbed, EXPECTED),
+    (lambda exited, _: exited.gave_up, UNEXPLAINED),
+    (lambda exited, setting: setting.may_be_job and exited.exit_code == 0, UNEXPLAINED),
+    (lambda exited, _: exited.has_crashed, CRASH),
+    (lambda _, setting: setting.was_disturbed or setting.is_doubtful, UNEXPLAINED),
+)
+"""The first rule that applies decides. Any other exit is a crash."""
+
+
+def kind_of(exited: Exited, setting: Setting) -> str:
+    """:data:`CRASH`, :data:`EXPECTED` or :data:`UNEXPLAINED`."""
+    return next((kind for applies, kind in RULES if applies(exited, setting)), CRASH)
