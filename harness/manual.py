@@ -17,7 +17,7 @@ from harness.core.errors import UsageError, unknown
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasLeader, Target
 from harness.engine import start
-from harness.engine.conduct import releasing
+from harness.engine.set_up import releasing
 from harness.nemesis.faults import until
 from harness.runs.alarm import Alarm
 from harness.runs.permission import confirm

@@ -6,65 +6,49 @@ However the run ends, its faults are undone first, and then the cluster is remov
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from contextlib import AsyncExitStack, aclosing, suppress
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import permutations
 from pathlib import Path
 from typing import Protocol
 
 from harness.analysis.replicas import SETTLED_NS
 from harness.analysis.service import owed_reads, services
 from harness.core import findings
-from harness.core.aims import NEEDS_DISKS
-from harness.core.calls import CALLS, TrapsCalls
-from harness.core.client_watch import ClientWatch, Stuck
-from harness.core.cluster import Cluster, Provision, Runtime, SeesConnections
+from harness.core.cluster import Cluster
 from harness.core.columns import FOREVER
-from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
+from harness.core.errors import EnvironmentFailure
 from harness.core.events import Subscriber
-from harness.core.fault_names import parse_fault
 from harness.core.operations import Operation, function
-from harness.core.plan import Plan
-from harness.core.power import has_unused_disks, tracker_of
+from harness.core.power import has_unused_disks
 from harness.core.protocols import (
-    ChecksClient,
-    Client,
     ExternalContainers,
     HasLeader,
-    HoldsResources,
-    Nemesis,
     Target,
-    Workload,
-    capability_of,
 )
 from harness.core.reference_counts import NO_SAMPLES
-from harness.core.run import RunRecord
 from harness.core.services import tested_disks
-from harness.core.simulation import OwnsEventLoop, ReportsExits
+from harness.core.simulation import ReportsExits
 from harness.core.tasks import shielded, task_group
-from harness.core.traits import ClusterTraits, NemesisTraits, WorkloadTraits
+from harness.core.traits import WorkloadTraits
 from harness.core.transactions import TXN
 from harness.core.units import SECOND
 from harness.core.verdict import EVENTUAL, LINEARIZABLE, UNJUDGED, CheckResult, Verdict
 from harness.engine.backlog import BacklogWatch
-from harness.engine.client_evidence import ClientEvidence
 from harness.engine.clients import Pace, Pacing, ReadAfterWrite, Worker
 from harness.engine.exits import Exits
 from harness.engine.extra_calls import ExtraCalls, Probes
 from harness.engine.final_reads import FinalReads
-from harness.engine.fresh_clients import Clients, FreshClients, StartClients
+from harness.engine.fresh_clients import FreshClients
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.launch import launch_all, observe_services
 from harness.engine.outages import Outages
 from harness.engine.overload import Starvation
+from harness.engine.prepared import Load, PreparedRun
 from harness.engine.process_watch import ProcessWatch, timing_logs
 from harness.engine.recovery import (
-    WATCH_PERIOD_S,
     all_exited,
-    check_alive,
     recover,
     restart_if_all_exited,
     restart_or_give_up,
@@ -73,114 +57,17 @@ from harness.engine.refusals import unless_refused
 from harness.engine.routes import Route
 from harness.engine.scripts import Scripted
 from harness.engine.serves_again import ServesAgain
-from harness.engine.settings import ask_settings
+from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
 from harness.engine.stall_watch import StallWatch
-from harness.engine.style import REAL, SIMULATED, Style
-from harness.engine.wrong_ports import await_ready
+from harness.engine.style import REAL, Style
 
 LOCAL_LOGS = ("netns", "docker", "maelstrom")
 """The runtimes whose servers write to files on this machine. Other logs arrive too late."""
 SAMPLE_PERIOD_S = 0.5
-STARTS_TO_RECOVER = 2
-"""A recovery may take this many times as long as the first start, because it also has data."""
 THOROUGH_S = 5.0
 """How long a suite reads its large data from every node. A slow system would need minutes."""
 AGREE_S = 2.0
 """How long the final reads wait for replicas that differ, if this is no violation."""
-
-
-@dataclass(frozen=True, slots=True)
-class Load:
-    """The controls of a load that is about to begin. The clients end when ``stop`` is set."""
-
-    injector: Injector
-    pace: Pacing
-    stop: asyncio.Event
-
-    def end(self) -> None:
-        """Stops the clients and the faults early."""
-        self.stop.set()
-        self.injector.stop()
-
-
-@dataclass(frozen=True, slots=True)
-class PreparedRun:
-    """A plan with the runtime, target, workload and nemeses that it names.
-
-    It can be run only once, because the workload keeps its state. ``on_load`` is called before the
-    first call and the first fault. ``own_style`` replaces the runtime's usual style.
-    """
-
-    plan: Plan
-    runtime: Runtime
-    target: Target
-    workload: Workload
-    nemeses: Mapping[str, Nemesis]
-    on_load: Callable[[Load], None] | None = None
-    own_style: Style | None = None
-    rehearsed: Sequence[Sequence[Operation]] = ()
-    """The rehearsal of an earlier run, which replaces that of this run."""
-    when_ready: Callable[[], PreparedRun] | None = field(default=None, kw_only=True)
-    """Returns the run that takes over the started servers. So seeds can share a set-up."""
-    visits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
-    """How often the earlier runs of a suite have visited each fault point, by its name."""
-    jobs: int = field(default=1, kw_only=True)
-    """How many nodes search crash states side by side."""
-    replays: RunRecord | None = field(default=None, kw_only=True)
-    """A finding of such a search, which is repeated in the place of a new search."""
-
-    @property
-    def checkers(self) -> tuple[str, ...]:
-        """The names of the checks. Plans of older versions do not have them."""
-        return self.plan.checkers or self.workload.checkers
-
-    @property
-    def style(self) -> Style:
-        """How the engine conducts the run."""
-        return self.own_style or (SIMULATED if self.simulated else REAL)
-
-    @property
-    def simulated(self) -> bool:
-        """Whether the run is simulated.
-
-        A simulated run uses only this process, and always has the same result.
-        """
-        return isinstance(self.runtime, OwnsEventLoop)
-
-    def client(self, cluster: Cluster, node: str, process: int) -> Client:
-        """A client with which process ``process`` calls ``node``."""
-        return self.target.client(cluster, node, process)
-
-    def fresh_clients(self) -> StartClients | None:
-        """What starts clients in a new process. None if clients have no driver to get stuck."""
-        return None
-
-    def as_started(self) -> PreparedRun:
-        """This run, planned again if the start of its services has shown more about them."""
-        return self
-
-    def rehearsal(self, cluster: Cluster) -> SingleClient | None:  # noqa: ARG002
-        """What tries the user's own rules before and after the load, if there are any."""
-        return None
-
-    @asynccontextmanager
-    async def connected(self, cluster: Cluster) -> AsyncIterator[None]:
-        """Connects the clients for a load that runs in the block."""
-        # Faults can give a script very many clients. A race does not repeat during handshakes.
-        is_race = WorkloadTraits.of(self.workload).application and not self.plan.schedule
-        if isinstance(self.target, HoldsResources) and (self.plan.script is None or is_race):
-            await self.target.connect_clients(cluster, self.plan.clients)
-        yield
-
-
-class SingleClient(Protocol):
-    """Makes calls that are not in the history. Both methods return the calls of each key."""
-
-    async def run(self) -> Sequence[Sequence[Operation]]:
-        """Is called before the load."""
-
-    async def repeat(self, load: Sequence[Operation]) -> Sequence[Sequence[Operation]]:
-        """Is called after all other calls."""
 
 
 class Watch(Protocol):
@@ -267,25 +154,14 @@ async def conduct(
     ):
         if plan.runtime in LOCAL_LOGS and not isinstance(target, ExternalContainers):
             held.enter_context(timing_logs([*map(cluster.home, cluster.nodes)]))
-        began_ns = journal.now()
-        await start(
-            cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled
-        )
-        run, start_s = run.as_started(), (journal.now() - began_ns) / SECOND
-        changed, plan = None if run.plan is plan else run.plan, run.plan
-        if isinstance(target, ChecksClient):
-            await target.check_client(cluster)
-        alone = run.rehearsal(cluster)
-        recording.rehearsal = await alone.run() if alone else run.rehearsed
-        settings = await ask_settings(target, cluster, simulated=not style.real_time)
-        if run.when_ready is not None:
-            run = run.when_ready()
-        run = with_time_to_recover(run, start_s, journal.note)
+        ready = await set_up(run, cluster, journal)
+        run = ready.run
         plan = run.plan
+        recording.rehearsal = ready.rehearsal
         await held.enter_async_context(run.connected(cluster))
-        fresh = await held.enter_async_context(aclosing(_fresh_clients(run, cluster, journal)))
+        fresh = await held.enter_async_context(aclosing(fresh_clients(run, cluster, journal)))
         injector = Injector(cluster, target, run.nemeses, journal, style.paced, visits=run.visits)
-        journal.begin_load(run.workload.model, run.checkers, settings, changed)
+        journal.begin_load(run.workload.model, run.checkers, ready.settings, ready.new_plan)
         recording.origin_ns = journal.origin_ns
         journal.phase("warm-up" if plan.schedule else "load")
         observers = [asyncio.create_task(_sample(cluster, target, injector), name="sampler")]
@@ -330,8 +206,9 @@ async def conduct(
                     )
                     owed = await style.compute(owed_reads, journal.operations, plan.spec)
                     recording.liveness = await again.result(recording.liveness, expected, owed)
-                wrong = await alone.repeat(journal.operations) if alone else ()
-                recording.rehearsal = [*recording.rehearsal, *wrong]
+                if ready.single_client:
+                    wrong = await ready.single_client.repeat(journal.operations)
+                    recording.rehearsal = [*recording.rehearsal, *wrong]
             if style.checks_service and fresh.evidence.taken_over_ns:
                 recording.outages = await style.compute(outages.result, expected)
             if processes is not None:
@@ -351,76 +228,12 @@ async def conduct(
     return recording
 
 
-@asynccontextmanager
-async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
-    """Watches the drivers. If the cluster is never ready, they may be the reason."""
-    if not (run.style.real_time and run.fresh_clients()):
-        yield
-        return
-    with (watch := ClientWatch(run.plan.spec.operation_timeout_s)).watching():
-        try:
-            yield
-        except NodeFailure:
-            stuck = (one for one in watch.blockages() if one.how is not Stuck.READS)
-            if blockage := next(stuck, None):
-                journal.note(f"The client or its driver may be stuck: {blockage}.")
-            raise
-
-
-def _fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> FreshClients:
-    async def await_ready(cluster: Cluster, limit_s: float) -> None:
-        await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
-
-    start_clients = run.fresh_clients() if run.style.real_time else None
-    evidence = ClientEvidence(journal, run.plan.spec.operation_timeout_s, ClientWatch.current())
-    return FreshClients(cluster, Clients(run.client, await_ready), evidence, start_clients)
-
-
 async def _cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
     for task in tasks:
         task.cancel()
     for task in tasks:
         with suppress(asyncio.CancelledError):
             await task
-
-
-def with_time_to_recover(
-    run: PreparedRun, start_s: float, note: Callable[[str], None]
-) -> PreparedRun:
-    """Gives a system that starts slowly more time to recover, unless the user has set a limit."""
-    spec, needed_s = run.plan.spec, float(round(STARTS_TO_RECOVER * start_s))
-    if run.simulated or spec.promised_recovery_s is not None or needed_s <= spec.recovery_timeout_s:
-        return run
-    note(f"The start took {start_s:.0f} s, so a recovery may take {needed_s:.0f} s.")
-    return replace(run, plan=replace(run.plan, spec=replace(spec, recovery_timeout_s=needed_s)))
-
-
-@asynccontextmanager
-async def provisioned(
-    run: PreparedRun, folder: Path, run_id: str, journal: Journal
-) -> AsyncIterator[Cluster]:
-    """Provides the nodes of a run. Their servers are not started yet."""
-    plan, target = run.plan, run.target
-    request = Provision(
-        run_id,
-        plan.nodes,
-        folder,
-        plan.spec.firewall,
-        target,
-        plan.spec.seed,
-        disks=not NEEDS_DISKS.isdisjoint(_capabilities(run)),
-        say=journal.note,
-        capabilities=frozenset(_capabilities(run)),
-        fixed_homes=plan.searches_crashes,
-    )
-    async with (
-        run.runtime.provision(request) as cluster,
-        in_control(cluster),
-        releasing(cluster, target),
-    ):
-        if CALLS in _capabilities(run) and isinstance(cluster.network, TrapsCalls):
-            await cluster.network.follow_calls(cluster.nodes)
-        yield cluster
 
 
 async def _can_be_read(injector: Injector, liveness: CheckResult, style: Style) -> bool:
@@ -465,76 +278,6 @@ async def _final_reads(
         is_stuck=style.real_time and recovered.verdict is Verdict.INVALID,
         fresh=fresh,
     ).run()
-
-
-@asynccontextmanager
-async def in_control(cluster: Cluster) -> AsyncIterator[None]:
-    """Ends the block with an EnvironmentFailure if the harness loses control of a node."""
-    if (make_watches := ClusterTraits.of(cluster).watches) is None:
-        yield
-        return
-    async with task_group() as group:
-        watches = [group.create_task(it, name="control") for it in make_watches()]
-        yield
-        for watch in watches:
-            watch.cancel()
-
-
-@asynccontextmanager
-async def releasing(cluster: Cluster, target: Target | None) -> AsyncIterator[None]:
-    """Releases the resources of the target after the block."""
-    try:
-        yield
-    finally:
-        if isinstance(target, HoldsResources):
-            await shielded(target.release_resources(cluster))
-
-
-def _capabilities(run: PreparedRun) -> Iterator[str]:
-    for name in run.plan.spec.nemeses:
-        family, variant, _ = parse_fault(name)
-        yield capability_of(run.nemeses[family], variant)
-        yield from NemesisTraits.of(run.nemeses[family]).also_needs
-
-
-async def start(
-    cluster: Cluster,
-    target: Target,
-    limit_s: float,
-    note: Callable[[str], None] = lambda _: None,
-    *,
-    settled: bool = False,
-) -> None:
-    """Starts every server, and returns when all of them serve. ``note`` gets hints meanwhile.
-
-    Raises:
-        NodeFailure: a server exited, or not all servers serve within ``limit_s``.
-    """
-    await launch_all(cluster, target, limit_s, note)
-    async with task_group() as group:
-        watch = group.create_task(_fail_if_server_exits(cluster))
-        await await_ready(cluster, target, limit_s, note)
-        watch.cancel()
-    await observe_services(cluster, target, limit_s, note)
-    if disks := tracker_of(cluster):
-        await disks.end_set_up(settled=settled)
-    if isinstance(network := getattr(cluster, "network", None), SeesConnections):
-        # A server that a fault has killed no longer shows how it reaches the others.
-        with suppress(HarnessError):  # A run without faults of links may have no firewall.
-            await network.is_direct([*permutations(cluster.nodes, 2)])
-
-
-async def _fail_if_server_exits(cluster: Cluster) -> None:
-    """Raises an exception if a server exits before the load. Runs until it is cancelled.
-
-    There are no faults yet, so a server that exits now would never serve.
-
-    Raises:
-        NodeFailure: a server exited. The message contains the end of its log.
-    """
-    while True:
-        await check_alive(cluster, "does not start")
-        await asyncio.sleep(WATCH_PERIOD_S)
 
 
 async def _load(

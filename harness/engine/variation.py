@@ -6,7 +6,7 @@ import gc
 import random
 
 from harness.engine.clients import Pace
-from harness.engine.conduct import Load
+from harness.engine.prepared import Load
 
 
 def generators() -> list[random.Random]:

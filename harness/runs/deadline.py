@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from harness.core.events import LOAD, PhaseBegan, RunEvent
 from harness.core.protocols import Limits
-from harness.engine.conduct import Load
+from harness.engine.prepared import Load
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection

@@ -4,7 +4,6 @@ import subprocess
 import sys
 import tarfile
 from dataclasses import replace
-from importlib import import_module
 from io import BytesIO
 
 import pytest
@@ -236,7 +235,7 @@ def test_a_correct_store_survives_all_states_and_errors(search):
 
 
 def test_a_slow_first_start_gives_later_starts_more_time(tmp_path, monkeypatch):
-    monkeypatch.setattr(import_module("harness.engine.conduct"), "STARTS_TO_RECOVER", 10_000)
+    monkeypatch.setattr("harness.engine.set_up.STARTS_TO_RECOVER", 10_000)
     monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE,), (START, READ)])
     limits_s = []
 

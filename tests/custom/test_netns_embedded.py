@@ -14,7 +14,7 @@ from harness.analysis.signals import fatal_signal
 from harness.core.cluster import Provision
 from harness.core.errors import NodeFailure, UsageError
 from harness.core.operations import CRITICAL, Call, Outcome
-from harness.engine.conduct import releasing, start
+from harness.engine.set_up import releasing, start
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from tests.cli.commands import ROOT, need

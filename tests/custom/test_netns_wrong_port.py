@@ -12,7 +12,7 @@ import pytest
 from harness.core.cluster import Provision, ServerSpec
 from harness.core.errors import NodeFailure
 from harness.engine import wrong_ports
-from harness.engine.conduct import start
+from harness.engine.set_up import start
 from harness.runs.plan import plugins
 from tests.cli.commands import need
 

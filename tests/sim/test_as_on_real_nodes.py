@@ -13,7 +13,7 @@ from harness.cli import main, replay, shrink
 from harness.core.operations import Outcome
 from harness.core.plan import Plan
 from harness.core.run import RunRecord
-from harness.engine.conduct import PreparedRun
+from harness.engine.prepared import PreparedRun
 from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from

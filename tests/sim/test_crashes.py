@@ -24,7 +24,7 @@ from harness.core.simulation import Host, SimulatedServer
 from harness.core.units import SECOND
 from harness.core.verdict import CRASHES, UNEXPLAINED_EXITS, CheckResult, ExitCode, Verdict
 from harness.engine import PreparedRun
-from harness.engine.conduct import Load
+from harness.engine.prepared import Load
 from harness.runs.execute import run_quietly
 from harness.runs.judge.path import judge
 from harness.runs.judge.run_checks import Choices

@@ -17,7 +17,7 @@ from harness.core import findings
 from harness.core.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble, SeesConnections
 from harness.core.crash_states import RecordsFiles, SavedLog
-from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
+from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.operations import Call, Completion, Operation, Outcome, is_answer
 from harness.core.operators import ACTION_S, COMPACT, operator_of
 from harness.core.protocols import Client, Evidence, HasCompaction, Limits
@@ -31,7 +31,7 @@ from harness.core.verdict import LINEARIZABLE, Anomaly, CheckResult, Verdict, gr
 from harness.engine import PreparedRun
 from harness.engine.clients import FAILURE_PAUSE_S, perform
 from harness.engine.final_reads import FinalReads
-from harness.engine.fresh_clients import QUESTION_S
+from harness.engine.fresh_clients import QUESTION_S, FreshClients
 from harness.engine.outdated_reads import outdated_reads
 from harness.engine.overload import OVERLOADED, Starvation
 from harness.engine.recovery import LIVENESS
@@ -81,7 +81,7 @@ class Server:
         stuck_clients: why the clients cannot continue, if the server serves only fresh ones.
     """
 
-    def __init__(self, run: PreparedRun, cluster: Cluster) -> None:
+    def __init__(self, run: PreparedRun, cluster: Cluster, fresh: FreshClients) -> None:
         disks = getattr(cluster, "disks", None)
         if not isinstance(disks, RecordsFiles):
             raise EnvironmentFailure("the disks of these nodes cannot record file operations")
@@ -95,6 +95,7 @@ class Server:
         self.rng = derive(run.plan.spec.seed, "writes beside actions")
         self.has_slow_syncs = True
         self.stuck_clients = ""
+        self._fresh = fresh
         self._logged, self._trouble = 0, DiskTrouble()
 
     def actions(self) -> list[str]:
@@ -134,14 +135,7 @@ class Server:
 
     async def ask_fresh_clients(self, limit_s: float) -> None:
         """Sets :attr:`stuck_clients` if only clients in a new process are served."""
-        if (start_clients := self.run.fresh_clients()) is None:
-            return
-        with suppress(HarnessError):
-            async with start_clients(self.cluster) as fresh:
-                await fresh.await_ready(self.cluster, limit_s)
-            with suppress(NodeFailure):  # The server may refuse only writes, or has just returned.
-                await self.run.target.await_ready(self.cluster, limit_s)
-                return
+        if await self._fresh.take_over(self._fresh.readiness(limit_s)):
             self.stuck_clients = "the server serves only fresh clients, so the driver got stuck"
             watch = ClientWatch.current()
             for blockage in watch.blockages()[:1] if watch else ():

@@ -7,7 +7,7 @@ import os
 import secrets
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
@@ -20,7 +20,6 @@ from harness.core.crash_states import CrashState
 from harness.core.errors import HarnessError, UsageError
 from harness.core.plan import Plan
 from harness.core.power import tracker_of
-from harness.core.protocols import ChecksClient
 from harness.core.rng import derive
 from harness.core.run import RunRecord
 from harness.core.settings import Settings
@@ -28,17 +27,10 @@ from harness.core.tasks import shielded
 from harness.core.units import SECOND
 from harness.core.verdict import Verdict
 from harness.engine.clients import Pace
-from harness.engine.conduct import (
-    Load,
-    PreparedRun,
-    provisioned,
-    start,
-    watching_clients,
-    with_time_to_recover,
-)
 from harness.engine.injection import Injector
 from harness.engine.journal import Journal
-from harness.engine.settings import ask_settings
+from harness.engine.prepared import Load, PreparedRun
+from harness.engine.set_up import fresh_clients, provisioned, set_up, watching_clients
 from harness.runs.alarm import Alarm
 from harness.runs.crashes.cases import recorded_lives
 from harness.runs.crashes.description import Outline, outline
@@ -100,8 +92,9 @@ class Runner:
         async with (
             watching_clients(run, journal),
             provisioned(run, self.folder, secrets.token_hex(4), journal) as cluster,
+            aclosing(fresh_clients(run, cluster, Journal())) as fresh,
         ):
-            server = Server(run, cluster)
+            server = Server(run, cluster, fresh)
             await self._set_up(server)
             rng = derive(spec.seed, "recording")
             steps, *later = recorded_lives(rng, server.actions(), spec.min_operations)
@@ -137,15 +130,10 @@ class Runner:
     async def _set_up(self, server: Server) -> None:
         run, cluster, spec = self.run, server.cluster, self.run.plan.spec
         await server.disk.record(server.node)
-        began_ns = self.journal.now()
-        await start(cluster, run.target, spec.ready_timeout_s, self.journal.note)
-        start_s = (self.journal.now() - began_ns) / SECOND
-        server.run = with_time_to_recover(run, start_s, self.journal.note)
-        if isinstance(run.target, ChecksClient):
-            await run.target.check_client(cluster)
-        alone = run.rehearsal(cluster)
-        server.rehearsal = await alone.run() if alone else run.rehearsed
-        self.settings = await ask_settings(run.target, cluster, simulated=False)
+        ready = await set_up(run, cluster, self.journal)
+        server.run = ready.run
+        server.rehearsal = ready.rehearsal
+        self.settings = ready.settings
         if spec.settled and (disks := tracker_of(cluster)):
             await disks.end_set_up(settled=True)
         if run.plan.runtime == "netns" and not spec.compose:

@@ -36,7 +36,7 @@ from harness.core.rng import derive
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.core.verdict import ExitCode
-from harness.engine.conduct import Load
+from harness.engine.prepared import Load
 from harness.engine.variation import generators, vary
 from harness.runs.execute import run_quietly
 from harness.runs.explain.forks import SavedFolder, fork, in_workers

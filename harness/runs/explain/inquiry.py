@@ -15,7 +15,7 @@ from harness.core.plan import VM
 from harness.core.run import RunRecord
 from harness.core.units import SECOND
 from harness.core.verdict import Anomaly
-from harness.engine.conduct import Load, PreparedRun
+from harness.engine.prepared import Load, PreparedRun
 from harness.reports.words import folder_command
 from harness.runs.execute import completed, run_quietly
 from harness.runs.explain import sentences

@@ -22,7 +22,8 @@ from harness.core.errors import HarnessError
 from harness.core.run import RunRecord
 from harness.core.verdict import Anomaly, Played
 from harness.engine import PreparedRun
-from harness.engine.conduct import in_control, releasing, start, stop_servers
+from harness.engine.conduct import stop_servers
+from harness.engine.set_up import in_control, releasing, start
 from harness.reports.isolation import Proof, isolation_of
 from harness.reports.script import playable
 from harness.reports.statements import bystanders, what_ran

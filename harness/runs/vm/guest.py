@@ -30,7 +30,7 @@ from harness.core.traits import ClusterTraits, TargetTraits, WorkloadTraits
 from harness.core.units import SECOND
 from harness.core.user_code import blamed, save_details
 from harness.engine import PreparedRun, Recording, conduct
-from harness.engine.conduct import Load
+from harness.engine.prepared import Load
 from harness.engine.style import REAL
 from harness.engine.variation import generators, vary
 from harness.runs.homes import KEEP, tidy_homes

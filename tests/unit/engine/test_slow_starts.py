@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.engine.conduct import with_time_to_recover
+from harness.engine.set_up import with_time_to_recover
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 

@@ -1,0 +1,218 @@
+"""Provides the nodes of a run or of a search of crash states, and starts their servers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from itertools import permutations
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.core.aims import NEEDS_DISKS
+from harness.core.calls import CALLS, TrapsCalls
+from harness.core.client_watch import ClientWatch, Stuck
+from harness.core.cluster import Cluster, Provision, SeesConnections
+from harness.core.errors import HarnessError, NodeFailure
+from harness.core.fault_names import parse_fault
+from harness.core.operations import Operation
+from harness.core.plan import Plan
+from harness.core.power import tracker_of
+from harness.core.protocols import (
+    ChecksClient,
+    HoldsResources,
+    Target,
+    capability_of,
+)
+from harness.core.settings import Settings
+from harness.core.tasks import shielded, task_group
+from harness.core.traits import ClusterTraits, NemesisTraits
+from harness.core.units import SECOND
+from harness.engine.client_evidence import ClientEvidence
+from harness.engine.fresh_clients import Clients, FreshClients
+from harness.engine.journal import Journal
+from harness.engine.launch import launch_all, observe_services
+from harness.engine.prepared import PreparedRun, SingleClient
+from harness.engine.recovery import (
+    WATCH_PERIOD_S,
+    check_alive,
+)
+from harness.engine.settings import ask_settings
+from harness.engine.wrong_ports import await_ready
+
+STARTS_TO_RECOVER = 2
+"""A recovery may take this many times as long as the first start, because it also has data."""
+
+
+class SetUp(NamedTuple):
+    """A cluster that serves, before its load.
+
+    Attributes:
+        run: the run, with what the start has shown about the system.
+        new_plan: the plan, if the start of the services has changed it.
+        rehearsal: the calls of ``single_client``, or those of an earlier run.
+    """
+
+    run: PreparedRun
+    new_plan: Plan | None
+    single_client: SingleClient | None
+    rehearsal: Sequence[Sequence[Operation]]
+    settings: Settings | None
+
+
+async def set_up(run: PreparedRun, cluster: Cluster, journal: Journal) -> SetUp:
+    """Starts the servers, tries the client, and sets the time for a recovery.
+
+    Raises:
+        NodeFailure: a server exited, or not all servers serve in time.
+    """
+    plan, target = run.plan, run.target
+    began_ns = journal.now()
+    await start(cluster, target, plan.spec.ready_timeout_s, journal.note, settled=plan.spec.settled)
+    start_s = (journal.now() - began_ns) / SECOND
+    run = run.as_started()
+    new_plan = None if run.plan is plan else run.plan
+    if isinstance(target, ChecksClient):
+        await target.check_client(cluster)
+    single_client = run.rehearsal(cluster)
+    rehearsal = await single_client.run() if single_client else run.rehearsed
+    settings = await ask_settings(target, cluster, simulated=not run.style.real_time)
+    if run.when_ready is not None:
+        run = run.when_ready()
+    run = with_time_to_recover(run, start_s, journal.note)
+    return SetUp(run, new_plan, single_client, rehearsal, settings)
+
+
+def with_time_to_recover(
+    run: PreparedRun, start_s: float, note: Callable[[str], None]
+) -> PreparedRun:
+    """Gives a system that starts slowly more time to recover, unless the user has set a limit."""
+    spec, needed_s = run.plan.spec, float(round(STARTS_TO_RECOVER * start_s))
+    if run.simulated or spec.promised_recovery_s is not None or needed_s <= spec.recovery_timeout_s:
+        return run
+    note(f"The start took {start_s:.0f} s, so a recovery may take {needed_s:.0f} s.")
+    return replace(run, plan=replace(run.plan, spec=replace(spec, recovery_timeout_s=needed_s)))
+
+
+@asynccontextmanager
+async def provisioned(
+    run: PreparedRun, folder: Path, run_id: str, journal: Journal
+) -> AsyncIterator[Cluster]:
+    """Provides the nodes of a run. Their servers are not started yet."""
+    plan, target = run.plan, run.target
+    request = Provision(
+        run_id,
+        plan.nodes,
+        folder,
+        plan.spec.firewall,
+        target,
+        plan.spec.seed,
+        disks=not NEEDS_DISKS.isdisjoint(_capabilities(run)),
+        say=journal.note,
+        capabilities=frozenset(_capabilities(run)),
+        fixed_homes=plan.searches_crashes,
+    )
+    async with (
+        run.runtime.provision(request) as cluster,
+        in_control(cluster),
+        releasing(cluster, target),
+    ):
+        if CALLS in _capabilities(run) and isinstance(cluster.network, TrapsCalls):
+            await cluster.network.follow_calls(cluster.nodes)
+        yield cluster
+
+
+@asynccontextmanager
+async def in_control(cluster: Cluster) -> AsyncIterator[None]:
+    """Ends the block with an EnvironmentFailure if the harness loses control of a node."""
+    if (make_watches := ClusterTraits.of(cluster).watches) is None:
+        yield
+        return
+    async with task_group() as group:
+        watches = [group.create_task(it, name="control") for it in make_watches()]
+        yield
+        for watch in watches:
+            watch.cancel()
+
+
+@asynccontextmanager
+async def releasing(cluster: Cluster, target: Target | None) -> AsyncIterator[None]:
+    """Releases the resources of the target after the block."""
+    try:
+        yield
+    finally:
+        if isinstance(target, HoldsResources):
+            await shielded(target.release_resources(cluster))
+
+
+def _capabilities(run: PreparedRun) -> Iterator[str]:
+    for name in run.plan.spec.nemeses:
+        family, variant, _ = parse_fault(name)
+        yield capability_of(run.nemeses[family], variant)
+        yield from NemesisTraits.of(run.nemeses[family]).also_needs
+
+
+async def start(
+    cluster: Cluster,
+    target: Target,
+    limit_s: float,
+    note: Callable[[str], None] = lambda _: None,
+    *,
+    settled: bool = False,
+) -> None:
+    """Starts every server, and returns when all of them serve. ``note`` gets hints meanwhile.
+
+    Raises:
+        NodeFailure: a server exited, or not all servers serve within ``limit_s``.
+    """
+    await launch_all(cluster, target, limit_s, note)
+    async with task_group() as group:
+        watch = group.create_task(_fail_if_server_exits(cluster))
+        await await_ready(cluster, target, limit_s, note)
+        watch.cancel()
+    await observe_services(cluster, target, limit_s, note)
+    if disks := tracker_of(cluster):
+        await disks.end_set_up(settled=settled)
+    if isinstance(network := getattr(cluster, "network", None), SeesConnections):
+        # A server that a fault has killed no longer shows how it reaches the others.
+        with suppress(HarnessError):  # A run without faults of links may have no firewall.
+            await network.is_direct([*permutations(cluster.nodes, 2)])
+
+
+async def _fail_if_server_exits(cluster: Cluster) -> None:
+    """Raises an exception if a server exits before the load. Runs until it is cancelled.
+
+    There are no faults yet, so a server that exits now would never serve.
+
+    Raises:
+        NodeFailure: a server exited. The message contains the end of its log.
+    """
+    while True:
+        await check_alive(cluster, "does not start")
+        await asyncio.sleep(WATCH_PERIOD_S)
+
+
+@asynccontextmanager
+async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[None]:
+    """Watches the drivers. If the cluster is never ready, they may be the reason."""
+    if not (run.style.real_time and run.fresh_clients()):
+        yield
+        return
+    with (watch := ClientWatch(run.plan.spec.operation_timeout_s)).watching():
+        try:
+            yield
+        except NodeFailure:
+            stuck = (one for one in watch.blockages() if one.how is not Stuck.READS)
+            if blockage := next(stuck, None):
+                journal.note(f"The client or its driver may be stuck: {blockage}.")
+            raise
+
+
+def fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> FreshClients:
+    async def await_ready(cluster: Cluster, limit_s: float) -> None:
+        await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
+
+    start_clients = run.fresh_clients() if run.style.real_time else None
+    evidence = ClientEvidence(journal, run.plan.spec.operation_timeout_s, ClientWatch.current())
+    return FreshClients(cluster, Clients(run.client, await_ready), evidence, start_clients)
