@@ -27,8 +27,8 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.kill import Kill
 from harness.nemesis.planner import Draft, Story
+from harness.nemesis.points.holds import ThreadsFault
 from harness.nemesis.restart import SIGNAL_LIMIT_S, RollingFault, paused_or_gone
-from harness.nemesis.rounds.threads import ThreadsFault
 from harness.nemesis.selectors import PAUSED, WHO, ServerFault
 
 UNDO_LIMIT_S = 10.0

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
+from heapq import nsmallest
+from random import Random
 
 from harness.core.faults import FaultRecord
 from harness.core.plan import VM, RunSpec
 from harness.core.values import Record
 from harness.core.verdict import CheckResult
 
-POINTS, POINT_KIND, CRASH_POINT = "points", "point_kind", "crash point"
-"""Figures of a fault or a check: the visits to each point that it has seen, and their noun."""
+POINTS = "points"
+"""A figure of a fault or a check: the visits to each point that it has seen."""
+POINT_KIND = "point_kind"
+"""A figure with the noun for these points."""
+CRASH_POINT = "crash point"
 DURING = ", during "
 STEPS = "steps"
 """A figure of a fault: where it has aimed. A repetition of the fault gets it as a parameter."""
@@ -26,11 +32,17 @@ class Points:
         visits: includes those in earlier runs of a suite.
         occurrences: how often servers have reached the point.
         misses: how often a fault has waited for it in vain.
+        weak: the points at which a fault mostly equals one at another point. They come later.
+        activities: for each kind of crash point, what a server does when it reaches a point.
+        caused: how often faults have caused each action or a shutdown, by the activity's name.
     """
 
     visits: Counter[str] = field(default_factory=Counter)
     occurrences: Counter[str] = field(default_factory=Counter)
     misses: Counter[str] = field(default_factory=Counter)
+    weak: set[str] = field(default_factory=set)
+    activities: defaultdict[str, dict[str, str]] = field(default_factory=lambda: defaultdict(dict))
+    caused: Counter[str] = field(default_factory=Counter)
     _events: Counter[tuple[str, str]] = field(default_factory=Counter)
 
     def add(self, reached: Mapping[str, int]) -> None:
@@ -39,19 +51,42 @@ class Points:
         for point, count in reached.items():
             self._events.update(dict.fromkeys(_events_of(point), count))
 
-    def rank(self, point: str) -> tuple[int, int]:
+    def rank(self, point: str, more_visits: int = 0) -> tuple[int, int]:
         """The least visited points come first, and among them the rarest, by powers of two.
 
         A point is as rare as the rarer event beside it, because threads mix their frequent events
         in many rare orders.
         """
+        visits = self.visits[point] + more_visits
+        if point in self.weak:
+            visits = 2 * visits + 2
         frequency = min(self._events[event] for event in _events_of(point))
-        return self.visits[point], frequency.bit_length()
+        return visits, frequency.bit_length()
 
     def turn(self, point: str, planned: int = 0) -> tuple[int, int]:
         """The rank if misses count as visits, because a point may never occur again."""
-        visits, frequency = self.rank(point)
-        return visits + self.misses[point] + planned, frequency
+        return self.rank(point, self.misses[point] + planned)
+
+    def due(
+        self,
+        points: Collection[str],
+        rng: Random,
+        planned: Mapping[str, int] | None = None,
+        count: int = 1,
+    ) -> list[str]:
+        """The ``count`` points whose turn it is, and then all that have a better rank.
+
+        These have been missed, or have occurred only in earlier runs. ``planned`` has visits that
+        others are about to make.
+        """
+        planned = planned or {}
+        shuffled = rng.sample([*points], len(points))
+        first = nsmallest(count, shuffled, lambda point: self.turn(point, planned.get(point, 0)))
+        if not first:
+            return []
+        turn = self.turn(first[0])
+        better = (point for point in (*shuffled, *self.visits) if self.rank(point) < turn)
+        return [*dict.fromkeys((*first, *better))]
 
 
 def searches_states(spec: RunSpec) -> bool:
@@ -60,9 +95,10 @@ def searches_states(spec: RunSpec) -> bool:
     return is_direct and spec.nemeses == ("crash:every",) and len(spec.node_names) == 1
 
 
-def _events_of(point: str) -> list[tuple[str, str]]:
+@lru_cache(maxsize=1 << 16)
+def _events_of(point: str) -> tuple[tuple[str, str], ...]:
     events, _, activity = point.partition(DURING)
-    return [(event, activity) for event in events.split(", after ")]
+    return tuple((event, activity) for event in events.split(", after "))
 
 
 def visits_of(

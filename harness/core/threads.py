@@ -61,6 +61,11 @@ class Held(NamedTuple):
     functions: Sequence[str]
     stopped_at: Hold | None
 
+    @property
+    def reached(self) -> list[str]:
+        """The functions, once for each time that a breakpoint is known to have seen them."""
+        return [*self.functions, *(hold.point for hold in self.holds)]
+
 
 class ThreadControl(Protocol):
     """Holds single threads of any program. Its methods raise EnvironmentFailure if they fail."""

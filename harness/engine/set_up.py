@@ -210,6 +210,8 @@ async def watching_clients(run: PreparedRun, journal: Journal) -> AsyncIterator[
 
 
 def fresh_clients(run: PreparedRun, cluster: Cluster, journal: Journal) -> FreshClients:
+    """What asks the system with clients in a new process, before it is blamed."""
+
     async def await_ready(cluster: Cluster, limit_s: float) -> None:
         await run.target.await_ready(cluster, limit_s)  # Fresh clients replace this method.
 

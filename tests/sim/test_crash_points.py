@@ -10,7 +10,8 @@ from harness.agent.disk.stalls import IDLE, SLOW_SYNCS, PointStalls
 from harness.core.faults import Effect
 from harness.core.operations import Outcome
 from harness.core.points import Points, visits_of
-from harness.nemesis.rounds import crash
+from harness.nemesis.points.circumstances import ROTATION
+from harness.nemesis.points.crashes import Step
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of
 from harness.runtime.sim.cluster import SimDisks, SimProcesses
@@ -36,12 +37,12 @@ def disks_that_aim(monkeypatch):
     monkeypatch.setattr("harness.agent.disk.in_memory.Stalls", Stalls)
     monkeypatch.setattr(SimDisks, "aim", aim, raising=False)
     monkeypatch.setattr(SimNetwork, "listening", listening, raising=False)
-    monkeypatch.setattr(crash, "SeesConnections", object)
+    monkeypatch.setattr("harness.nemesis.servers.SeesConnections", object)
 
 
 def crashes(record):
     steps = (step for fault in record.faults for step in fault.took_effect.figures["steps"])
-    return [step for step in map(crash.Step._make, steps) if step.point]
+    return [step for step in map(Step._make, steps) if step.point]
 
 
 def test_unvisited_points_come_first_and_a_rare_order_is_not_a_rare_point():
@@ -58,22 +59,27 @@ def test_crashes_reach_every_activity_and_the_verdict_counts_the_points(tmp_path
     steps, visits = crashes(record), visits_of(record.faults)["crash point"]
     hit = {step.point for step in steps}
     assert {step.activity for step in steps} == {"", "compact()", "the recovery", "the shutdown"}
-    assert "the end of compact()" in hit and any(step.at_once for step in steps)
+    assert "the end of compact()" in hit
+    compactions = [step for step in steps if step.activity == "compact()"]
+    circumstances = {(one.writes, one.slow_syncs, one.before_first_call) for one in compactions}
+    assert circumstances >= {*ROTATION}
     assert f"hit {len(hit)} of {len(visits)} crash points" in record.ending.sentence
 
 
 def test_the_end_of_an_action_gets_an_early_power_loss_after_slow_syncs(tmp_path, monkeypatch):
-    aim, slow = vars(SimDisks)["aim"], set[str]()
+    aim, slow = vars(SimDisks)["aim"], []
 
     async def note(disks, node, wanted):
-        slow.update(wanted.points if wanted.slow_syncs else ())
+        if wanted.slow_syncs:
+            slow.append((wanted.activity, wanted.points))
         return await aim(disks, node, wanted)
 
     monkeypatch.setattr(SimDisks, "aim", note)
     steps = crashes(run(tmp_path, **OPTIONS | {"nodes": 1}))
     first = next(step for step in steps if step.activity == "compact()")
     assert (first.point, first.how) == ("the end of compact()", "power loss")
-    assert slow == {first.point}
+    assert slow[0] == ("compact()", [first.point])
+    assert {activity for activity, _ in slow} <= {"compact()", "the shutdown"}
 
 
 def test_only_the_first_syncs_of_an_activity_are_slow():
@@ -124,6 +130,8 @@ def test_a_slow_server_serves_between_its_crashes(tmp_path, monkeypatch):
     served = [call.end for call in record.history.operations if call.outcome is Outcome.OK]
     lives = {sum(end < at for end in ends) for at in served}
     late = [
-        step for step in crashes(record) if not step.at_once and step.activity != "the recovery"
+        step
+        for step in crashes(record)
+        if not step.before_first_call and step.activity != "the recovery"
     ]
     assert record.ending.exit_code == 0 and len(lives) > len(late) > 3

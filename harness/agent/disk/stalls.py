@@ -10,8 +10,10 @@ from collections.abc import Collection
 from harness.agent.disk.points import pattern_of, point_name
 
 IDLE = "other work"
-SLOW_SYNC_NS, SLOW_SYNCS = 300_000_000, 8
-"""How long slow syncs take, and how many an activity gets, so that it still ends in time."""
+OUTLASTING_SYNC_NS = 300_000_000
+"""How long a slow sync takes. A fault needs a part of this time to crash the server."""
+SLOW_SYNCS = 8
+"""How many slow syncs an activity gets, so that it still ends in time."""
 _NUMBERS = re.compile(r"[-_.]?(?:[0-9a-f]{8,}|\b[a-f]*[0-9][0-9a-f]*\b|[0-9]+)")
 
 
@@ -88,7 +90,7 @@ class PointStalls(Stalls):
     def sync_delay_ns(self) -> int:
         """Counts a sync that begins now, and returns how much longer it takes."""
         self._slow_syncs -= 1
-        return SLOW_SYNC_NS if self._slow_syncs >= 0 else 0
+        return OUTLASTING_SYNC_NS if self._slow_syncs >= 0 else 0
 
     def before(self, operation: str, name: str = "") -> bool:
         previous, self._previous = self._previous, f"{operation} {pattern_of(name)}"

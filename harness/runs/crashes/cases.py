@@ -11,6 +11,7 @@ from zlib import crc32
 
 from harness.core.crash_findings import DiskError
 from harness.core.crash_states import ASSUMPTIONS, CUT_WRITE, KILL, UNSYNCED, CrashState
+from harness.core.points import Points
 from harness.runs.crashes.timeline import (
     BESIDE,
     END,
@@ -140,11 +141,12 @@ class Queue:
 
     def __init__(self, rng: Random, earlier: Mapping[str, int], share: tuple[int, int]) -> None:
         self.visits: Counter[str] = Counter()
-        self._rng, self._earlier, self._share = rng, earlier, share
+        self._rng = rng
+        self._share = share
+        self._points = Points(visits=Counter(earlier))
         self._cases: dict[Group, list[Case]] = {}
         self._turns: dict[Group, float] = {}
         self._spent: Counter[str] = Counter()
-        self._sizes: Counter[Group] = Counter()
 
     def __len__(self) -> int:
         return sum(map(len, self._cases.values()))
@@ -156,7 +158,7 @@ class Queue:
         own, searches = self._share
         for group, case in cases:
             self._cases.setdefault(group, []).append(case)
-            self._sizes[group] += 1
+            self._points.add({group.point: 1})
             self.visits[group.point] += 0
             if group not in self._turns:
                 self._turns[group] = 0 if crc32(ascii(group).encode()) % searches == own else 0.5
@@ -165,15 +167,16 @@ class Queue:
         """The next case. A group's first one is its latest, because that has most data to lose."""
 
         def order(group: Group) -> tuple[float, ...]:
-            visits = self.visits[group.point] + self._earlier.get(group.point, 0)
-            return self._spent[group.family], self._turns[group], visits, self._sizes[group]
+            return self._spent[group.family], self._turns[group], *self._points.turn(group.point)
 
-        cases = self._cases[group := min(self._cases, key=order)]
+        group = min(self._cases, key=order)
+        cases = self._cases[group]
         case = cases.pop(-1 if self._turns[group] < 1 else self._rng.randrange(len(cases)))
         if not cases:
             del self._cases[group]
         self._turns[group] += 1
         self.visits[group.point] += 1
+        self._points.visits[group.point] += 1
         return group, case
 
     def charge(self, group: Group, took_ns: int) -> None:

@@ -6,7 +6,7 @@ from base64 import b64encode
 import pytest
 
 from harness.core.calls import Catch
-from harness.nemesis.call_traffic import values_in
+from harness.nemesis.points.call_traffic import values_in
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import asyncio
 import re
 from base64 import b64decode
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
 from itertools import count
 
@@ -22,17 +22,26 @@ RECENT_CALLS = 3000
 
 
 class Traffic:
-    """The calls on some links. ``only_reads`` has those of each service."""
+    """The calls on some links.
+
+    Attributes:
+        only_reads: the calls of each service, and whether each only reads.
+        news: how often each service has made each call. Its reader removes what it has counted.
+    """
 
     def __init__(self, context: FaultContext, links: list[Link]) -> None:
         self.network = required(context.cluster.network, TrapsCalls, "calls cannot be seen here")
-        self.occurrences, self._links, self._numbers = Counter[str](), links, count()
-        self._services, self._asking = service_names(context.services), asyncio.Lock()
+        self.only_reads = defaultdict[str, dict[str, bool]](dict)
+        self.news = defaultdict[str, Counter[str]](Counter)
+        self._links = links
+        self._numbers = count()
+        self._services = service_names(context.services)
+        self._asking = asyncio.Lock()
         self._due_s = 0.0
         self._traps: dict[str, Trap] = {}
         self._caught: dict[str, Catch] = {}
-        self._made, self._pairs = Counter[str](), Counter[tuple[str, str]]()
-        self.only_reads = defaultdict[str, dict[str, bool]](dict)
+        self._made: Counter[str] = Counter()
+        self._pairs: Counter[tuple[str, str]] = Counter()
 
     def service(self, node: str) -> str:
         return self._services.get(node, "")
@@ -46,20 +55,30 @@ class Traffic:
             self._made[seen.caller] += seen.times
             self._pairs[seen.previous, seen.call] += seen.times if seen.previous else 0
             if (seen.caller, seen.callee) in self._links:
-                self.occurrences[seen.call] += seen.times
-                self.only_reads[self.service(seen.caller)][seen.call] = seen.only_reads
+                service = self.service(seen.caller)
+                self.news[service][seen.call] += seen.times
+                self.only_reads[service][seen.call] = seen.only_reads
+
+    async def _poll(self) -> None:
+        if asyncio.get_running_loop().time() > self._due_s:  # All waiting rounds share a poll.
+            await self.update()
 
     async def wait(self, is_over: Callable[[], object], limit_s: float) -> None:
         async def ask() -> object:
-            if asyncio.get_running_loop().time() > self._due_s:  # All waiting rounds share a poll.
-                await self.update()
+            await self._poll()
             return is_over()
 
         await until(ask, limit_s, POLL_S)
 
-    async def await_call(self, node: str, limit_s: float) -> None:
+    def calls_again(self, node: str) -> Callable[[], Awaitable[bool]]:
+        """Returns a test of whether a node has made a call after now."""
         made = self._made[node]
-        await self.wait(lambda: self._made[node] > made, limit_s)
+
+        async def test() -> bool:
+            await self._poll()
+            return self._made[node] > made
+
+        return test
 
     async def makes_calls(self, node: str, seconds: float) -> bool:
         await self.update()
