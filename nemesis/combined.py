@@ -15,9 +15,10 @@ from itertools import chain, count, islice
 from random import Random
 
 from harness.core.faults import FaultStep
+from harness.core.periods import numbered
 from harness.core.protocols import Nemesis
 from harness.core.traits import NemesisTraits
-from harness.core.units import MILLISECOND, SECOND
+from harness.core.units import SECOND, whole_ms
 from harness.nemesis.planner import MOST_AT_ONCE, Story, fault_time
 from harness.nemesis.selectors import minority
 
@@ -141,14 +142,4 @@ def _in_period(
 
 
 def _at(step: FaultStep, at_ns: int, duration_ns: int) -> FaultStep:
-    at_ns, duration_ns = (it // MILLISECOND * MILLISECOND for it in (at_ns, duration_ns))
-    return replace(step, at_ns=at_ns, duration_ns=duration_ns)
-
-
-def numbered(steps: Sequence[FaultStep]) -> Iterator[FaultStep]:
-    """Numbers the faults of each nemesis from 1."""
-    numbers: Counter[str] = Counter()
-    for step in steps:
-        prefix = step.id.rstrip("0123456789")
-        numbers[prefix] += 1
-        yield replace(step, id=f"{prefix}{numbers[prefix]}")
+    return replace(step, at_ns=whole_ms(at_ns), duration_ns=whole_ms(duration_ns))

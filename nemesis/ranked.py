@@ -1,4 +1,4 @@
-"""The schedule of ``--nemesis all`` on real nodes.
+"""The periods of ``--nemesis all`` on real nodes.
 
 There are more nemeses than a run has time for. If they shared periods, there would rarely be a
 leader, and the faults would spoil each other. So they follow each other, the strongest first, until
@@ -8,16 +8,17 @@ the time is over.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from itertools import chain, count, cycle, islice
 from random import Random
+from typing import cast
 
 from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultStep
+from harness.core.periods import Period, interleave, short_period
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import SECOND
-from harness.nemesis.combined import Planner, numbered
+from harness.nemesis.combined import Planner
 from harness.nemesis.planner import Family
 
 RANKING = (
@@ -74,11 +75,9 @@ PAIRS = (
 
 DRAWN_FOR_NS = 45 * SECOND
 """Nemeses draw their faults as for a load of this length, so that no fault is long."""
-FIRST_NS = 2 * SECOND
-FAULT_NS = 2 * SECOND
-"""The longest planned fault. The engine adds the time for a failover or for the last round."""
-GAP_NS = {"calm": 4 * SECOND, "normal": SECOND // 2, "brutal": 0}
-"""The time between two periods, by intensity."""
+
+Names = Sequence[str]
+"""The faults of a period before they are drawn, such as ``("kill:leader", "answers")``."""
 
 
 def ranked(
@@ -87,85 +86,80 @@ def ranked(
     nemeses: Mapping[str, Nemesis],
     spec: RunSpec,
     plan: Planner,
-    is_possible: Callable[[str, str], bool],
-    favoured: Sequence[str] = (),
-) -> tuple[FaultStep, ...]:
-    """Fills the load with faults. Nemeses that are not optional come first, even without time.
+    refusal: Callable[[str], str | None],
+    named: Sequence[str],
+    favoured: Sequence[str],
+) -> Iterator[Period]:
+    """Yields periods without end, beginning with one for each nemesis in ``named``.
 
     ``variants`` has the name of each nemesis, and the variant that the user asked for.
+    ``refusal`` says why a variant does not work here.
     The ``favoured`` faults are strong for the workload, and share every third period.
     """
-
-    asked = (parse_fault(fault).family for fault in spec.nemeses)  # once for each named variant
-    named = [name for name in asked if name in variants and name not in spec.optional]
-    damaging = {fault for name in variants for fault in _avoidable(name, nemeses[name], spec)}
-    spared = () if "disk" in spec.asked_nemeses else damaging - {*spec.nemeses}
+    families = {name: cast(Family, nemeses[name]) for name in variants}
+    spared = () if "disk" in spec.asked_nemeses else _spared(families, spec)
 
     def allows(fault: str) -> bool:
         name, variant, _ = parse_fault(fault)
         if name not in variants or not variant:
             return name in variants
-        return (
-            variants[name] in (None, variant) and fault not in spared and is_possible(name, variant)
-        )
+        family = families[name]
+        if variants[name] not in (None, variant) or variant not in family.variants:
+            return False
+        fits = variant in family.possible(len(spec.node_names)) or family.variants[variant].by_name
+        return fits and fault not in spared and not refusal(fault)
 
     def stream(name: str) -> Iterator[FaultStep]:
         every = chain.from_iterable(plan(name, variants[name]) for _ in count())
-        return (it for it in every if f"{name}:{it.fault.params.get('how')}" not in spared)
+        return (step for step in every if f"{name}:{step.fault.params.get('how')}" not in spared)
 
     def draw(fault: str) -> FaultStep:
         name, variant, _ = parse_fault(fault)
         return plan(name, variant)[0] if variant else next(streams[name])
 
     streams = {name: stream(name) for name in variants}
-    load_ns = round(spec.time_limit_s * SECOND)
-    at_ns, steps = min(FIRST_NS, load_ns // 4), list[FaultStep]()
-    periods = _periods(rng, named, {name: nemeses[name] for name in variants}, allows)
-    mixed = (([it], next(periods), next(periods)) for it in cycle(filter(allows, favoured)))
-    order = chain(islice(periods, len(named)), chain.from_iterable(mixed), periods)
-    for number, period in enumerate(order):
-        if number >= max(1, len(named)) and at_ns + FAULT_NS + SECOND > load_ns:
-            break
-        first, *others = map(draw, period)
-        duration_ns = min(FAULT_NS, first.duration_ns)
-        steps.append(replace(first, at_ns=at_ns, duration_ns=duration_ns))
-        inner_ns = at_ns + duration_ns // 10
-        steps += [replace(it, at_ns=inner_ns, duration_ns=duration_ns * 8 // 10) for it in others]
-        at_ns += duration_ns + GAP_NS[spec.intensity]
-    return tuple(numbered(steps))
+    first: list[Names] = [[name] for name in named]
+    often = cycle([fault] for fault in favoured if allows(fault))
+    usual = _by_rank(rng, first, families, allows)
+    for names in chain(first, interleave(often, usual, usual)):
+        yield short_period(*map(draw, names))
 
 
-def _avoidable(name: str, nemesis: Nemesis, spec: RunSpec) -> list[str]:
-    """The faults of a nemesis that damage data, unless it has no others to draw."""
-    damaging = {how for how, variant in nemesis.variants.items() if variant.damages}
-    others = isinstance(nemesis, Family) and {*nemesis.possible(len(spec.node_names))} - damaging
-    return [f"{name}:{how}" for how in damaging if others]
+def _spared(families: Mapping[str, Family], spec: RunSpec) -> set[str]:
+    """The faults that damage data, unless the user named them or their nemesis has no others."""
+    spared: set[str] = set()
+    for name, family in families.items():
+        damaging = {how for how, variant in family.variants.items() if variant.damages}
+        if not damaging.issuperset(family.possible(len(spec.node_names))):
+            spared.update(f"{name}:{how}" for how in damaging)
+    return spared.difference(spec.nemeses)
 
 
-def _periods(
-    rng: Random, named: Sequence[str], nemeses: Mapping[str, Nemesis], allows: Callable[[str], bool]
-) -> Iterator[Sequence[str]]:
-    """Yields the faults of each period, without end.
+def _by_rank(
+    rng: Random, named: list[Names], nemeses: Mapping[str, Nemesis], allows: Callable[[str], bool]
+) -> Iterator[Names]:
+    """The periods after the ``named`` ones, without end.
 
     After the ranking, the other nemeses have their turn. Then the ranking alternates with pairs
     and with all nemeses, whose variants now take turns.
     """
-    lines = ([*filter(allows, line)][:1] for line in RANKING)
-    strong = [*([it] for it in named), *filter(None, lines)]
-    had_turn = {parse_fault(fault).family for (fault,) in strong}
-    every = [*strong, *_shuffled(rng, {name: nemeses[name] for name in nemeses.keys() - had_turn})]
-    fixed = len(named) + FIXED
-    yield from every[:fixed]
-    moved = sorted(enumerate(every[fixed:], 1), key=lambda it: it[0] * rng.uniform(0.1, 1))
-    yield from (period for _, period in moved)
-    again = cycle([*strong[fixed - 1 :], *strong[: fixed - 1]] or every)
+    ranking = [[fault] for line in RANKING for fault in islice(filter(allows, line), 1)]
+    had_turn = {parse_fault(fault).family for (fault,) in chain(named, ranking)}
+    others = _shuffled(rng, {name: nemeses[name] for name in nemeses.keys() - had_turn})
+    once = [*ranking, *others]
+    yield from once[:FIXED]
+    # A period's place is multiplied by a random factor, so the strong ones tend to stay early.
+    moved = sorted(enumerate(once[FIXED:], 1), key=lambda place: place[0] * rng.uniform(0.1, 1))
+    yield from (names for _, names in moved)
+    # The repetition begins with the last fixed period.
+    again = cycle([*ranking[FIXED - 1 :], *named, *ranking[: FIXED - 1]] or others)
+    pairs = [pair for pair in PAIRS if all(map(allows, pair))]
     while True:
-        others = [*_shuffled(rng, nemeses), *(it for it in PAIRS if all(map(allows, it)))]
-        for period in rng.sample(others, len(others)):
-            yield from (period, next(again))
+        mixed = [*_shuffled(rng, nemeses), *pairs]
+        yield from interleave(rng.sample(mixed, len(mixed)), islice(again, len(mixed)))
 
 
-def _shuffled(rng: Random, nemeses: Mapping[str, Nemesis]) -> list[Sequence[str]]:
+def _shuffled(rng: Random, nemeses: Mapping[str, Nemesis]) -> list[Names]:
     """Periods with one fault of each nemesis, in a random order. The mild ones come last."""
     order = rng.sample(sorted(nemeses), len(nemeses))
     mild = [name for name in order if all(how.mild for how in nemeses[name].variants.values())]

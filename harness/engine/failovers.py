@@ -18,6 +18,7 @@ from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
+from harness.core.periods import periods_of
 from harness.core.plan import Plan, RunSpec
 from harness.core.points import STEPS
 from harness.core.units import MILLISECOND, SECOND, show_ms
@@ -43,18 +44,6 @@ which the fault was held instead of its planned duration."""
 
 Hold = Callable[[FaultRecord], Awaitable[FaultRecord]]
 """Waits until a fault is to end. Returns its record with what was seen meanwhile."""
-
-
-def periods(schedule: Iterable[FaultStep]) -> list[list[FaultStep]]:
-    """Groups the faults that overlap. Groups and faults are in order of time."""
-    found: list[list[FaultStep]] = []
-    end_ns = -1
-    for step in sorted(schedule, key=lambda it: it.at_ns):
-        if step.at_ns >= end_ns:
-            found.append([])
-        found[-1].append(step)
-        end_ns = max(end_ns, step.at_ns + step.duration_ns)
-    return found
 
 
 def as_it_happened(plan: Plan, faults: Sequence[FaultRecord]) -> Plan:
@@ -145,10 +134,10 @@ class AdaptiveSchedule:
         self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
         ended_ns, had, left_out = 0, Counter[tuple[str, str]](), list[str]()
         named = Counter((name.family, name.aim) for name in map(parse_fault, spec.nemeses))
-        planned = periods(schedule)
-        starts = deque(period[0].at_ns for period in planned)
+        planned = periods_of(schedule)
+        starts = deque(planned)
         is_extended = False
-        for whole in planned:
+        for whole in planned.values():
             period = [step for step in whole if not is_useful or await is_useful(step.fault)]
             if not period:
                 continue
@@ -179,7 +168,7 @@ class AdaptiveSchedule:
         if ended_ns and ended_ns + TAIL_NS > load_ns:
             await self._until(ended_ns + TAIL_NS)
 
-    async def _period(self, period: list[FaultStep], at_ns: int) -> None:
+    async def _period(self, period: Sequence[FaultStep], at_ns: int) -> None:
         """Injects faults that overlap. The others begin only after the first one's failover.
 
         If others are to end before the first one, it also lasts until the system has recovered from

@@ -8,7 +8,7 @@ import pytest
 from harness import reports
 from harness.core.faults import Proof
 from harness.core.units import SECOND
-from harness.engine.failovers import periods
+from harness.core.periods import periods_of
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.prepare import prepare
@@ -149,7 +149,8 @@ def test_a_named_nemesis_comes_first_and_keeps_its_variant():
 def test_a_long_run_has_every_nemesis_and_leaves_rounds_undisturbed():
     plan = prepared(nemesis="all", time_limit=200).plan
     assert {it.fault.kind for it in plan.schedule} == {*plan.spec.nemeses}
-    shared = {it.fault.kind for period in periods(plan.schedule) if period[1:] for it in period}
+    periods = periods_of(plan.schedule).values()
+    shared = {step.fault.kind for period in periods if period[1:] for step in period}
     mild = {"slow", "loss", "duplicate", "reorder", "corrupt", "rate", "snapshot"}
     assert mild < shared <= mild | {"partition", "kill", "power", "pause", "clock"}
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.core.errors import UsageError
 from harness.core.fault_names import fault_id
 from harness.core.faults import FaultStep
+from harness.core.periods import numbered, shifted
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.rng import derive
@@ -81,7 +81,7 @@ def branched(
     """Applies the branches to the schedule of the run without branches."""
     for branch in branches_of(spec):
         steps = _at_branch(schedule, branch, before(spec, branch.at_ms + 1), nemeses)
-        schedule = sorted(steps, key=lambda it: it.at_ns)
+        schedule = sorted(numbered(steps), key=lambda step: step.at_ns)
     return tuple(schedule)
 
 
@@ -100,13 +100,11 @@ def _at_branch(
         return at_ns + log_uniform(rng, 1, most_ms) * MILLISECOND
 
     free_ns: dict[str, int] = {}
-    numbers: Counter[str] = Counter()
-    for step in (it for it in schedule if it.at_ns <= at_ns):
+    for step in (step for step in schedule if step.at_ns <= at_ns):
         end_ns = step.at_ns + step.duration_ns
         if rng.random() < 0.5:
             end_ns = min(end_ns, max(soon(1000), step.at_ns + SHORTEST_NS))
         free_ns[step.fault.kind] = end_ns + SHORTEST_NS
-        numbers[step.fault.kind] += 1
         yield replace(step, duration_ns=end_ns - step.at_ns)
     for name, turns in turns_of(aimed_names(spec, nemeses), spec, nemeses).items():
         steps = turns.plan(rng, load_ns, turns.label)
@@ -114,9 +112,6 @@ def _at_branch(
         first_ns = soon(100) if is_added else soon(100) + rng.randrange(SECOND)
         first_ns = min(first_ns // MILLISECOND * MILLISECOND, last_ns - SHORTEST_NS)
         shift_ns = max(first_ns, free_ns.get(name, 0)) - (steps[0].at_ns if steps else 0)
-        for number, step in enumerate(steps, numbers[name] + 1):
-            begin_ns = step.at_ns + shift_ns
-            if begin_ns + SHORTEST_NS <= last_ns:
-                duration_ns = min(step.duration_ns, last_ns - begin_ns)
-                prefix = step.id.rstrip("0123456789")
-                yield FaultStep(f"{prefix}{number}", begin_ns, duration_ns, step.fault)
+        for step in shifted(steps, shift_ns):
+            if step.at_ns + SHORTEST_NS <= last_ns:
+                yield replace(step, duration_ns=min(step.duration_ns, last_ns - step.at_ns))

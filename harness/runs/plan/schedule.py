@@ -6,11 +6,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from harness.core.aims import nodes_of, sides_of, takes_turns
+from harness.core.aims import EACH, nodes_of, sides_of, takes_turns
 from harness.core.errors import UsageError, unknown
-from harness.core.fault_names import FaultName, fault_name
+from harness.core.fault_names import FaultName, fault_name, parse_fault
 from harness.core.faults import FaultStep
 from harness.core.payloads import SMALL
+from harness.core.periods import lay_out, shifted
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.rng import derive
@@ -71,12 +72,20 @@ def make_schedule(
                 f"--time-limit {spec.time_limit_s:g} leaves no time for a fault after the filling "
                 f"of --dataset large. Give {least_s:.0f} s or more, or --nemesis none."
             )
-        later_ns, early = round(spec.filling_s * SECOND), make_schedule(rest, nemeses, refusal)
-        return tuple(replace(step, at_ns=step.at_ns + later_ns) for step in early)
+        return shifted(make_schedule(rest, nemeses, refusal), round(spec.filling_s * SECOND))
     timetable = partial(_timetable, nemeses=nemeses, refusal=refusal)
-    if takes_turns(spec):
-        return ServiceTurns(spec, nemeses, derive(spec.seed, "schedule"), timetable).schedule()
-    return timetable(spec, aimed_names(spec, nemeses))
+    if not takes_turns(spec):
+        return timetable(spec, aimed_names(spec, nemeses))
+    load_ns = round(spec.time_limit_s * SECOND)
+    turns = ServiceTurns(spec, nemeses, derive(spec.seed, "schedule"), timetable)
+    if spec.optional or any(parse_fault(name).aim == EACH for name in spec.nemeses):
+        periods = list(turns.short_turns(load_ns))
+    else:
+        by_aim = turns.by_aim()
+        if len(by_aim) == 1:
+            return timetable(spec, *by_aim.values())
+        periods = list(turns.long_turns(by_aim, load_ns))
+    return lay_out(periods, load_ns, spec.intensity, at_least=len(periods))
 
 
 def _timetable(
@@ -94,15 +103,8 @@ def _timetable(
     def plan(name: str, variant: str | None, load_ns: int = load_ns) -> tuple[FaultStep, ...]:
         return turns[name].plan(streams[name], load_ns, variant)
 
-    def is_possible(name: str, variant: str) -> bool:
-        nemesis, fault = nemeses[name], f"{name}:{variant}"
-        if not isinstance(nemesis, Family) or variant not in nemesis.variants:
-            return False
-        usual = nemesis.possible(len(spec.node_names))
-        return (variant in usual or nemesis.variants[variant].by_name) and not refusal(fault)
-
     # A plug-in that chooses the times of its faults itself keeps them.
-    shared = {name: it for name, it in variants.items() if type(nemeses[name]).plan is Family.plan}
+    shared = {name: variants[name] for name in turns if type(nemeses[name]).plan is Family.plan}
     rng = derive(spec.seed, "schedule")
     steps: tuple[FaultStep, ...] = ()
     if len(shared) < 2 or (spec.intensity == "brutal" and not spec.optional):
@@ -110,13 +112,16 @@ def _timetable(
     elif spec.optional:
         short = partial(plan, load_ns=DRAWN_FOR_NS)
         favoured = WorkloadTraits.of(workload_kind(spec)).strong_faults
-        steps = ranked(rng, shared, nemeses, spec, short, is_possible, favoured)
+        asked = (parse_fault(fault).family for fault in spec.nemeses)  # once for each named variant
+        named = [name for name in asked if name in shared and name not in spec.optional]
+        periods = ranked(rng, shared, nemeses, spec, short, refusal, named, favoured)
+        steps = lay_out(periods, load_ns, spec.intensity, at_least=len(named))
     else:
         nemesis = nemeses[names[0].family]
         nodes = nodes_of(sides_of(names[0].aim, nemesis, spec), nemesis, spec)
         size = len(nodes if spec.services else spec.node_names)
         steps = combined(rng, shared, plan, load_ns, size, nemeses)
-    own = [step for name, it in variants.items() if name not in shared for step in plan(name, it)]
+    own = [step for name in turns if name not in shared for step in plan(name, variants[name])]
     steps = thinned(rng, (*steps, *own), spec.intensity) if own else steps
     for name, stream in streams.items():
         steps = turns[name].completed(steps, stream, load_ns)

@@ -10,10 +10,10 @@ from random import Random
 from harness.core.aims import sides_of
 from harness.core.fault_names import FaultName, parse_fault
 from harness.core.faults import FaultStep
+from harness.core.periods import numbered
 from harness.core.plan import RunSpec
 from harness.core.protocols import Nemesis
 from harness.core.units import MILLISECOND
-from harness.nemesis.combined import numbered
 from harness.runs.plan.aimed import plan_aimed, spread
 
 

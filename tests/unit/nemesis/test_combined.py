@@ -12,12 +12,16 @@ from hypothesis import strategies as st
 from harness.core.faults import FaultSpec, FaultStep
 from harness.core.plan import RunSpec
 from harness.core.units import SECOND
-from harness.engine.failovers import periods
+from harness.core.periods import periods_of
 from harness.nemesis.pause import Pause
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 
 NAMES = ("partition", "kill", "pause", "power", "clock", "slow", "restart", "disk", "transfer")
 seeds = st.integers(0, 10**7)
+
+
+def periods(steps):
+    return list(periods_of(steps).values())
 
 
 def schedule(nemeses, load_s, seed=1, nodes=3, **more):
