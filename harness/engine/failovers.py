@@ -120,7 +120,7 @@ class AdaptiveSchedule:
         self,
         schedule: Iterable[FaultStep],
         spec: RunSpec,
-        is_useful: Callable[[FaultSpec], Awaitable[bool]] | None = None,
+        is_useful: Callable[[FaultSpec], Awaitable[bool]],
     ) -> None:
         """Runs one period of faults after the other, each when the system has recovered.
 
@@ -131,14 +131,17 @@ class AdaptiveSchedule:
         self._failover_ns = self.patience_ns
         if spec.optional and "recovery_timeout_s" not in spec.given:
             self._failover_ns = OPTIONAL_S * SECOND
-        self.end_ns = load_ns = round(spec.time_limit_s * SECOND)
-        ended_ns, had, left_out = 0, Counter[tuple[str, str]](), list[str]()
+        load_ns = round(spec.time_limit_s * SECOND)
+        self.end_ns = load_ns
+        ended_ns = 0
+        had: Counter[tuple[str, str]] = Counter()
+        left_out: list[str] = []
         named = Counter((name.family, name.aim) for name in map(parse_fault, spec.nemeses))
         planned = periods_of(schedule)
         starts = deque(planned)
         is_extended = False
         for whole in planned.values():
-            period = [step for step in whole if not is_useful or await is_useful(step.fault)]
+            period = [step for step in whole if await is_useful(step.fault)]
             if not period:
                 continue
             faults = (step.fault for step in period if step.fault.kind not in spec.optional)
@@ -162,7 +165,7 @@ class AdaptiveSchedule:
                 ended_ns = self.journal.now()
                 had.update(kinds)
             else:
-                left_out += [it.id for it in period]
+                left_out += [step.id for step in period]
         if left_out and not (spec.optional or takes_turns(spec)):
             self.journal.note(f"No time was left for {' '.join(left_out)}. Raise --time-limit.")
         if ended_ns and ended_ns + TAIL_NS > load_ns:
@@ -236,31 +239,28 @@ class AdaptiveSchedule:
         return at_ns
 
     async def _write(self, nodes: Collection[str], since_ns: int, when: str) -> int | None:
-        """Like :meth:`_first_write`, but a wait without success is the last one of its kind."""
+        """Waits until one of the nodes acknowledges a write that began after ``since_ns``.
+
+        A wait without success is the last one of its kind.
+        """
         began_ns = self.journal.now()
-        at_ns = await self._first_write(nodes, since_ns)
-        if at_ns is None and self.patience_ns and not await self.pause(0):
-            limit = show_ms(self._limit_ns(nodes))
+        is_failover = len(nodes) < len(self.nodes)
+        limit_ns = min(self.patience_ns, self._failover_ns) if is_failover else self.patience_ns
+        done = 0
+        while True:
+            operations = self.journal.operations[done:]
+            for at_ns in _acknowledged(operations, self.seen.called_for(nodes), since_ns):
+                return at_ns
+            done += len(operations)
+            if self.journal.now() >= since_ns + limit_ns or await self.pause(POLL_S):
+                break
+        if self.patience_ns and not await self.pause(0):
             self.journal.note(
-                f"{' '.join(sorted(nodes))} acknowledged no write for {limit} "
+                f"{' '.join(sorted(nodes))} acknowledged no write for {show_ms(limit_ns)} "
                 f"{when}. Further faults do not wait for a failover."
             )
             self.seen.fails_over = False
-            if len(nodes) == len(self.nodes):
+            if not is_failover:
                 self.patience_ns = 0
             self.end_ns += self.journal.now() - began_ns
-        return at_ns
-
-    def _limit_ns(self, nodes: Collection[str]) -> int:
-        is_failover = len(nodes) < len(self.nodes)
-        return min(self.patience_ns, self._failover_ns) if is_failover else self.patience_ns
-
-    async def _first_write(self, nodes: Collection[str], since_ns: int) -> int | None:
-        """Waits until one of the nodes acknowledges a write that began after ``since_ns``."""
-        operations, done = self.journal.operations, 0
-        while True:
-            for at_ns in _acknowledged(operations[done:], self.seen.called_for(nodes), since_ns):
-                return at_ns
-            done = len(operations)
-            if self.journal.now() >= since_ns + self._limit_ns(nodes) or await self.pause(POLL_S):
-                return None
+        return None

@@ -7,8 +7,8 @@ import pytest
 
 from harness import reports
 from harness.core.faults import Proof
-from harness.core.units import SECOND
 from harness.core.periods import periods_of
+from harness.core.units import SECOND
 from harness.reports.words import run_command
 from harness.runs.judge.adequacy import adequacy
 from harness.runs.plan.prepare import prepare
