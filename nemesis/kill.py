@@ -94,7 +94,7 @@ class KillFault(ServerFault):
             context.release(DOWN)
             return Proof(False, f"not restarted: {reasons(failed)}")
         words = f"running again: {' '.join(nodes)}" if nodes else "nothing killed"
-        proof = await restart(context, nodes, words, running)
+        proof = await restart(context, nodes, words, running, only_waits=True)
         if not proof.holds:
             return proof
         pids = {node: (await processes.state(node)).pid for node in nodes}

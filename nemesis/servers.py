@@ -52,12 +52,18 @@ def is_free(context: FaultContext, node: str) -> bool:
 
 
 async def restart(
-    context: FaultContext, nodes: Iterable[str], done: str, test: Test = serving
+    context: FaultContext,
+    nodes: Iterable[str],
+    done: str,
+    test: Test = serving,
+    *,
+    only_waits: bool = False,
 ) -> Proof:
     """Ends a fault: restarts the servers that are gone, until all ``nodes`` pass the test.
 
     Nodes that another fault has paused or keeps down are left out. ``done`` is the beginning of
-    the proof's text, such as ``the disks work again``.
+    the proof's text, such as ``the disks work again``. A caller that ``only_waits`` has started
+    the servers itself.
     """
     context.release(DOWN)
 
@@ -72,7 +78,7 @@ async def restart(
         settled,
         RESTART_LIMIT_S,
         insists=True,
-        may_start=lambda node: is_free(context, node),
+        may_start=lambda node: is_free(context, node) and not only_waits,
     )
     errors: dict[str, BaseException] = {}
     started: list[str] = []

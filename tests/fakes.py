@@ -539,7 +539,8 @@ class FakeCluster:
         raise AssertionError("the fake cluster starts no servers")
 
     def home(self, node: str) -> Path:
-        raise AssertionError("fake nodes have no folder")
+        """A folder that can never exist, so that logs are empty and every write fails."""
+        return Path("/dev/null", node)
 
     async def dial(self, node: str, port: int, timeout_s: float) -> NoReturn:
         raise AssertionError("fake nodes accept no connections")

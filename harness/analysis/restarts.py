@@ -137,9 +137,10 @@ class _Server:
             self.result = NotStarted(error)
 
     async def look(self, *, serves: bool) -> None:
-        if serves:
-            self.result = Serving(was_started=self.log_offset is not None)
-        elif self.log_offset is not None and isinstance(self.result, Silent):
+        if self.log_offset is not None and isinstance(self.result, Silent):
             state = await self.cluster.processes.state(self.node)
             if state.state == "gone" and self.may_start(self.node):
                 self.result = Exited.at(self.cluster, self.node, self.log_offset, state.exit_code)
+                return
+        if serves:
+            self.result = Serving(was_started=self.log_offset is not None)

@@ -41,7 +41,7 @@ CUT = step("P1", 1.0, 0.4, "partition", shape="one")
 
 
 def hide_reports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules[PreparedRun.__module__], "ReportsExits", type(None))
+    monkeypatch.setattr(sys.modules["harness.engine.conduct"], "ReportsExits", type(None))
 
 
 @pytest.fixture(params=[False, True], ids=["reported", "polled"])
