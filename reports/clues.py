@@ -6,10 +6,10 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from harness.analysis.crash_log import severity
+from harness.analysis.log_entries import TRACEBACK, Level, level_of, shape_of
 from harness.core.node_logs import ESCAPE
 from harness.core.units import SECOND, show_ms
-from harness.reports.events import LOG, LOG_WARNING, NEAR_NS, PROOF, REPEAT, SHORT, Event, shape_of
+from harness.reports.events import LOG, LOG_WARNING, NEAR_NS, PROOF, REPEAT, SHORT, Event
 
 MOST = 4
 MOST_CANDIDATES = 2000
@@ -44,34 +44,35 @@ def clues(events: Sequence[Event], failed: Collection[str] = ()) -> list[Clue]:
     proof = [event.at for event in events if event.kind == PROOF]
     if not proof:
         return []
-    begin_ns = max(0, proof[0] - LEAD_NS) if proof[1:] else 0
-    new = _new_lines(events, begin_ns, proof[-1] + NEAR_NS)
-    telling = [clue for clue in new if len(new) <= MOST or any(_weight(clue))]
-    for clue in telling:
-        clue.remark = EARLY if proof[1:] and clue.line.at < proof[0] else ""
-    telling.sort(key=lambda clue: (_weight(clue), not clue.remark), reverse=True)
-    if not proof[1:]:
-        troubles = [clue for clue in telling if any(_weight(clue))]
-        own = [clue for clue in troubles if clue.nodes.intersection(failed)] or troubles
-        last_ns = max((clue.last_ns for clue in own), default=0)
-        lasting = [clue for clue in own if clue.last_ns >= last_ns - LEAD_NS][: MOST - 1]
-        lasting = lasting or _last_lines(events, failed, proof[0])
-        places = {clue.place for clue in lasting}
-        telling = [*lasting, *(clue for clue in telling if clue.place not in places)]
-    return telling[:MOST]
+    end_ns = proof[-1] + NEAR_NS
+    if len(proof) > 1:
+        return _telling(events, proof[0], end_ns)[:MOST]
+    telling = _telling(events, 0, end_ns)
+    troubles = [clue for clue in telling if any(_weight(clue))]
+    own = [clue for clue in troubles if clue.nodes.intersection(failed)] or troubles
+    last_ns = max((clue.last_ns for clue in own), default=0)
+    lasting = [clue for clue in own if clue.last_ns >= last_ns - LEAD_NS][: MOST - 1]
+    first = lasting or _last_lines(events, failed, proof[0])
+    places = {clue.place for clue in first}
+    return [*first, *(clue for clue in telling if clue.place not in places)][:MOST]
 
 
-def _new_lines(events: Sequence[Event], begin_ns: int, end_ns: int) -> list[Clue]:
-    known, new = set[bytes](), dict[bytes, Clue]()
+def _telling(events: Sequence[Event], begin_ns: int, end_ns: int) -> list[Clue]:
+    """Orders the new messages. Parsing all lines for ``rank`` would take several times longer."""
+    known: set[bytes] = set()
+    new: dict[bytes, Clue] = {}
     for place, line in _lines(events, end_ns):
-        if (shape := shape_of(line.text)) not in known:
-            known.add(shape)
-            if line.at >= begin_ns and len(new) < MOST_CANDIDATES and not _is_in_stack(line):
-                new[shape] = Clue(place, _plain(line))
+        shape = shape_of(line.text)
+        is_new = shape not in known and line.at >= max(0, begin_ns - LEAD_NS)
+        known.add(shape)
+        if is_new and len(new) < MOST_CANDIDATES and not _is_in_stack(line):
+            new[shape] = Clue(place, _plain(line), remark=EARLY if line.at < begin_ns else "")
         if clue := new.get(shape):
-            clue.times, clue.last_ns = clue.times + 1, line.at
+            clue.times += 1
+            clue.last_ns = line.at
             clue.nodes.add(line.node)
-    return [*new.values()]
+    telling = [clue for clue in new.values() if len(new) <= MOST or any(_weight(clue))]
+    return sorted(telling, key=lambda clue: (_weight(clue), not clue.remark), reverse=True)
 
 
 def _last_lines(events: Sequence[Event], nodes: Collection[str], end_ns: int) -> list[Clue]:
@@ -94,9 +95,9 @@ def _plain(line: Event) -> Event:
     return line._replace(text=ESCAPE.sub("", line.text))
 
 
-def _weight(clue: Clue) -> tuple[int, bool]:
-    return severity(clue.line.text[:SHORT]), bool(_TROUBLE.search(clue.line.text))
+def _weight(clue: Clue) -> tuple[Level, bool]:
+    return level_of(clue.line.text[:SHORT]), bool(_TROUBLE.search(clue.line.text))
 
 
 def _is_in_stack(line: Event) -> bool:
-    return line.text.startswith("Traceback (") or (line.kind == LOG and line.text[0].isspace())
+    return line.text.startswith(TRACEBACK) or (line.kind == LOG and line.text[0].isspace())

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
-from harness.analysis.crash_log import WARNING, severity
+from harness.analysis.log_entries import Level, level_of, shape_of
 from harness.analysis.service import called_node
 from harness.core.node_logs import ESCAPE, NodeLog
 from harness.core.operations import Operation, Outcome
@@ -28,8 +28,6 @@ SHORT, LONG = 200, 4000
 """The maximum length in characters of an ordinary operation, and of other events."""
 
 _ENDINGS = {Outcome.OK: "", Outcome.FAIL: ", failed", Outcome.INFO: ", unknown"}
-_HEX_DIGITS = b"0123456789abcdef"
-"""Words still differ without these letters, and removing bytes is much faster than a pattern."""
 
 
 class Event(NamedTuple):
@@ -64,11 +62,6 @@ def merged_events(report: Report, calls: Sequence[Operation]) -> tuple[list[Even
         text, sure = f"✕ Violation: {shorten(anomaly.sentence, LONG)}", anomaly.at_ns is not None
         events.append(Event(at, PROOF, "", text, "bad", "violation", sure=sure))
     return sorted(events, key=attrgetter("at")), [*notes]
-
-
-def shape_of(line: str) -> bytes:
-    """What log lines have in common if they differ only in their numbers."""
-    return line.encode().translate(None, _HEX_DIGITS)
 
 
 def operation_text(operation: Operation, limit: int = SHORT) -> str:
@@ -126,18 +119,19 @@ def _of_logs(report: Report) -> tuple[list[Event], list[str]]:
     read = record.read_logs(focus_ns) if record.read_logs else {}
     for node, log in {**{node: NodeLog(end) for node, end in record.logs.items()}, **read}.items():
         lines = ESCAPE.sub("", log.text).split("\n")
-        times, name = logs.line_times(record, node, lines, log.received_ns), clean(node)
-        alike: dict[tuple[bytes, int], tuple[int, int]] = {}
+        times = logs.line_times(record, node, lines, log.received_ns)
+        name = clean(node)
+        alike: dict[tuple[bytes, int], tuple[Level, int]] = {}
         for coloured, line, (at, sure) in zip(log.text.split("\n"), lines, times, strict=True):
             if line.strip():
                 cut = f"… [cut from {len(coloured):,} characters]" if coloured[LONG:] else ""
                 text = clean(coloured[:LONG].rstrip(), keep="\t\x1b") + cut
                 shape = shape_of(text), at // PERIOD_NS
-                level, earlier = alike.get(shape) or (severity(line[:SHORT]), 0)
+                level, earlier = alike.get(shape) or (level_of(line[:SHORT]), 0)
                 alike[shape] = level, earlier + 1
                 repeats = earlier >= MOST_ALIKE and abs(at - focus_ns) > NEAR_NS
                 kind = REPEAT if repeats else LOG_WARNING if level else LOG
-                tone = "bad" if level > WARNING else "warn" if level else ""
+                tone = "bad" if level > Level.WARNING else "warn" if level else ""
                 events.append(Event(at, kind, name, text, tone, sure=sure))
         for note in logs.notes(record, node, log):
             notes.setdefault(note, []).append(node)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from itertools import islice
 
-from harness.analysis.crash_log import CRASH, FATAL, quoted, severity
+from harness.analysis.crash_log import quoted
+from harness.analysis.log_entries import Entry, Level, parse, rank
 from harness.core.node_logs import ESCAPE
 from harness.core.run import RunRecord
 from harness.reports.logs import run_time
@@ -18,56 +18,56 @@ STACK = 14
 """The number of lines that are shown after the first line of a crash."""
 LONGEST_SEARCHED = 4000
 
-_NUMBER = re.compile(r"\b[0-9a-f]{6,}\b|[\d.]+(?:[nµm]?s\b)?")
 _VERSION = re.compile(
     r"(?i)(?:version\W{1,4}(?:is )?|\bstarting (?:[\w-]+ ){1,3})v?\d+\.\d+(?!\d|\.\d+\.\d)"
 )
 
 
 def errors(record: RunRecord, node: str, at_ns: int, hide: Callable[[str], str]) -> list[str]:
-    """The most severe messages of a node in their order, each one once.
-
-    Among equally severe lines, those nearest to ``at_ns`` are chosen, or else the last ones. Paths
-    lose the run's folder.
-    """
-    log = re.sub(rf"(?<![\w./+-])/[\w./+-]*/(?=nodes/{re.escape(node)}/)", "", record.logs[node])
-    lines = [it[:LONGEST_SEARCHED] for it in _lines(log)]
-    skewed = any(it.skew for fault in record.faults for it in fault.spans(node=node))
-    has_true_time = not skewed and node not in record.machine_clocks
-    alike: dict[str, list[tuple[int, int, int]]] = {}
-    for place, line in enumerate(lines):
-        if level := severity(line):
-            time = record.wall_ns and run_time(line, record.wall_ns, record.duration_ns)
-            if time and time > record.duration_ns and level < FATAL and has_true_time:
-                continue  # The harness was stopping the servers.
-            rank = level, -abs(time - at_ns) if time else 0, place
-            alike.setdefault(_NUMBER.sub("", line), []).append(rank)
-    chosen = sorted(((*max(it), len(it)) for it in alike.values()), reverse=True)[:MOST]
-    shown: dict[int, str] = {}
-    if crashes := [place for level, _, place, _ in chosen if level == CRASH]:
-        shown = dict.fromkeys(_stack(lines, min(crashes)), "")
-    shown |= {place: f"  [{times:,} times]" * (times > 1) for *_, place, times in chosen}
-    found = [
-        "  " * lines[it][0].isspace() + quoted(hide(lines[it])) + shown[it] for it in sorted(shown)
-    ]
-    more = sum(all(place not in shown for *_, place in it) for it in alike.values())
-    return found + [f"[and {counted(more, 'other message')}]"] * bool(more)
+    """The messages of a node that tell most about ``at_ns``, in their order and each one once."""
+    lines = _lines(record.logs[node])
+    times = (
+        record.wall_ns and run_time(line, record.wall_ns, record.duration_ns) for line in lines
+    )
+    entries = [entry for entry in parse(zip(times, lines, strict=True)) if entry.level]
+    is_skewed = any(span.skew for fault in record.faults for span in fault.spans(node=node))
+    if not is_skewed and node not in record.machine_clocks:
+        entries = [entry for entry in entries if not _is_about_tear_down(entry, record)]
+    messages = rank(reversed(entries), at_ns)  # Without times, the last entries come first.
+    counts = {message[0].place: len(message) for message in messages[:MOST]}
+    shown = set(counts)
+    if crashes := [message[0] for message in messages[:MOST] if message[0].level is Level.CRASH]:
+        shown.update(_stack(crashes, len(lines)))
+    found = []
+    for place in sorted(shown):
+        indent = "  " if lines[place][0].isspace() else ""
+        count = f"  [{counts[place]:,} times]" if counts.get(place, 1) > 1 else ""
+        found.append(indent + quoted(hide(lines[place])) + count)
+    if more := sum(shown.isdisjoint(entry.place for entry in message) for message in messages):
+        found.append(f"[and {counted(more, 'other message')}]")
+    return found
 
 
 def version_line(record: RunRecord) -> str:
     """The first line in which a server seems to state its version. Empty if there is none."""
-    starts = (it for log in record.logs.values() for it in islice(_lines(log), 100))
-    return next(filter(_VERSION.search, starts), "")[:LONGEST_SEARCHED]
+    starts = (line for log in record.logs.values() for line in _lines(log)[:100])
+    return next(filter(_VERSION.search, starts), "")
 
 
 def _lines(log: str) -> list[str]:
     """The lines without colours, empty lines and Python's underlines."""
-    return [it for it in ESCAPE.sub("", log).splitlines() if it.strip(" \t^~")]
+    lines = ESCAPE.sub("", log).splitlines()
+    return [line[:LONGEST_SEARCHED] for line in lines if line.strip(" \t^~")]
 
 
-def _stack(lines: list[str], first: int) -> range:
-    if not lines[first].startswith("Traceback"):
-        return range(len(lines))[first : first + STACK + 1]
-    # Python prints the innermost frame and the message last.
-    last = next((it for it in range(first + 1, len(lines)) if lines[it][0] != " "), len(lines) - 1)
-    return range(first, last + 1)[-STACK:]
+def _is_about_tear_down(entry: Entry, record: RunRecord) -> bool:
+    return entry.level < Level.FATAL and (entry.time or 0) > record.duration_ns
+
+
+def _stack(crashes: list[Entry], line_count: int) -> range:
+    """The lines of the most telling traceback, or those of the first crash, which causes others."""
+    best = crashes[0]
+    if best.stack and best.stack[0] < best.place:  # Python prints the innermost frame last.
+        return range(best.stack[0], best.place + 1)[-STACK:]
+    first = min(crash.place for crash in crashes)
+    return range(first, line_count)[: STACK + 1]  # Go and Rust do not indent all lines of a stack.

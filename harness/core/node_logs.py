@@ -11,6 +11,8 @@ from pathlib import Path
 LOG_TIMES = "log-times.txt"
 """Each line has a size of the node's log in bytes, and when it had this size (CLOCK_MONOTONIC)."""
 
+TAIL_BYTES = 1 << 17
+
 ESCAPE = re.compile(r"\x1b\[[\d;]*[mK]")
 """The codes with which programs colour their output."""
 
@@ -27,6 +29,27 @@ class NodeLog:
     text: str
     received_ns: Sequence[int] = ()
     cut: tuple[int, int] = (0, 0)
+
+
+def log_size(log: Path) -> int:
+    """The size of a log in bytes. 0 if there is none."""
+    try:
+        return log.stat().st_size
+    except OSError:
+        return 0
+
+
+def lines_since(log: Path, offset: int) -> list[str]:
+    """The last lines after ``offset``, without empty lines and Python's underlines."""
+    size = log_size(log)
+    try:
+        with log.open("rb") as file:
+            # A log that is shorter than before was replaced.
+            file.seek(max(offset if offset <= size else 0, size - TAIL_BYTES))
+            text = file.read().decode(errors="replace")
+    except OSError:
+        return []
+    return [line.rstrip() for line in text.splitlines() if line.strip(" ^~")]
 
 
 def save_times(home: Path, times: Mapping[int, int]) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from harness.core.cluster.network import NetworkControl
 from harness.core.cluster.processes import ClockControl, ProcessControl
+from harness.core.node_logs import lines_since
 
 if TYPE_CHECKING:
     import asyncio  # It loads slowly, and checking a file does not need it.
@@ -176,18 +176,9 @@ class HasImages(Protocol):
         """Removes these images unless they are in use. Describes those that it removed."""
 
 
-_TAIL_BYTES = 1 << 16
-
-
 def last_lines(cluster: Cluster, node: str, count: int = 5) -> list[str]:
     """The last lines of a node's log.
 
     Leaves out the lines of ``^`` and ``~`` with which Python underlines code in a traceback.
     """
-    try:
-        with (cluster.home(node) / "log.txt").open("rb") as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - _TAIL_BYTES))
-            log = file.read().decode(errors="replace")
-    except OSError:
-        return []
-    return [line.strip() for line in log.splitlines() if line.strip(" ^~")][-count:]
+    return [line.strip() for line in lines_since(cluster.home(node) / "log.txt", 0)[-count:]]

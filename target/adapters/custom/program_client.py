@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from contextlib import suppress
 from typing import Any
 
-from harness.analysis.crash_log import quoted, telling_line
+from harness.analysis.crash_log import NEAR, quoted, telling_line
+from harness.analysis.log_entries import Sign, has
 from harness.core.cluster import Cluster
 from harness.core.operations import MISMATCH, OR_PEER, Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
@@ -32,9 +32,6 @@ LEADER = Call("leader", "leader")
 """Asks for the leader. It has a key, because a program that does not know it may expect one."""
 SETTINGS = Call("settings", "settings")
 """Asks what the program asks of the system. The result is JSON text, which keeps its order."""
-
-_EXCEPTION = re.compile(r"[\w.]*(Error|Exception)\b")
-"""Begins the line with an exception. In some languages, a long stack follows it."""
 
 
 class ProgramClient(Closing):
@@ -129,7 +126,8 @@ class ProgramClient(Closing):
         if process.answer is None:
             self.last_words = process.errors.decode(errors="replace").strip()
             lines = self.last_words.splitlines() or ["no error output"]
-            line = next(filter(_EXCEPTION.match, lines[:-40:-1]), lines[telling_line(lines)])
+            exceptions = [line for line in lines[-NEAR:] if has(Sign.EXCEPTION, line)]
+            line = exceptions[-1] if exceptions else lines[telling_line(lines)]
             raise ValueError(f"the client ended: {quoted(line)}")
         self._pool.has_answered = True
         self._is_on_trial &= "ok" not in process.answer

@@ -76,6 +76,11 @@ def test_a_long_stack_does_not_hide_its_error():
     assert telling_line(["starting", "store.DataError: empty", "Backtrace:", *frames]) == 1
 
 
+def test_an_exception_tells_more_than_the_version_of_node():
+    lines = ["Error: no file", "    at open (node:fs:5:1) {", "}", "Node.js v20.1.0"]
+    assert (telling_line(lines), exit_line(lines)) == (0, 3)
+
+
 def test_a_help_text_does_not_hide_the_error_before_it():
     flags = [f"  --{it} string" for it in "abcdefgh"]
     assert telling_line(["starting", "Error: database is locked", "Usage:", *flags]) == 1

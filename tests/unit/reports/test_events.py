@@ -114,6 +114,13 @@ def test_repeats_and_warnings_have_their_own_kinds(tmp_path):
     assert kinds == [*["warnings"] * 3, "repeats", "warnings", "other log lines"]
 
 
+def test_words_of_hexadecimal_letters_are_no_numbers(tmp_path):
+    run = with_logs(tmp_path, n1={1: "n2 added\n" * events.MOST_ALIKE + "n2 dead"})
+    merged, _ = events.merged_events(build(run), ())
+    assert [event.kind for event in merged if event.text == "n2 dead"] == [events.LOG]
+    assert clues_of(with_logs(tmp_path / "later", n1={1: "n2 added", 23: "n2 dead"})) == ["n2 dead"]
+
+
 def test_a_line_at_the_violation_is_no_repeat(tmp_path):
     run = with_logs(tmp_path, n1={21: "get 1\nget 2\nget 3", 22: "get 4", 23.344: "get 5"})
     text = page(run).text
