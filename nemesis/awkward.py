@@ -21,8 +21,8 @@ from harness.core.protocols import FaultContext, Resolved, Variant
 from harness.core.reference_counts import NO_SAMPLES
 from harness.core.units import MILLISECOND
 from harness.core.values import Value
-from harness.nemesis.answers import EFFECT_LIMIT_S, OFF_S, Answers
 from harness.nemesis.faults import Ms, having, until
+from harness.nemesis.lost_responses import EFFECT_LIMIT_S, OFF_S, Answers
 from harness.nemesis.planner import Draft
 
 VARIANTS = {

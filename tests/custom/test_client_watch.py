@@ -13,8 +13,8 @@ import pytest
 from harness.core import client_watch
 from harness.core.client_watch import ClientWatch, Stuck
 from harness.core.live_threads import Interrupted, stack_of, waits_for_input
-from harness.core.reimport import forget_imports
 from harness.core.user_code import import_file
+from harness.runs.plan.reimport import forget_imports
 from harness.target.adapters.custom.client_variables import after_set_up, assign, variables_in
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the times of threads")

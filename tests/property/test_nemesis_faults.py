@@ -19,9 +19,9 @@ from harness.engine.injection import Injector
 from harness.engine.journal import Journal
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
+from harness.nemesis.delayed_packets import Late
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill
-from harness.nemesis.late import Late
 from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
 from harness.nemesis.partition import Partition
 from harness.nemesis.pause import Pause

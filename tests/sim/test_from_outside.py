@@ -198,7 +198,7 @@ def test_rounds_that_miss_their_goal_have_no_effect(tmp_path, monkeypatch):
     async def has_noticed(*_):
         return False
 
-    monkeypatch.setattr("harness.nemesis.rounds.unaware.follows", has_noticed)
+    monkeypatch.setattr("harness.nemesis.rounds.stale_leader.follows", has_noticed)
     proof = run(tmp_path, nemesis="unaware", time_limit=4).faults[0].took_effect
     assert proof.figures["held"]
     assert not proof.holds

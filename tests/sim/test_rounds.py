@@ -19,7 +19,7 @@ from harness.core.run import RunRecord
 from harness.core.values import Record
 from harness.core.verdict import Anomaly, ExitCode
 from harness.engine.scripts import script_of
-from harness.nemesis.rounds.survivors import survivors
+from harness.nemesis.rounds.minimal_quorum import survivors
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.runs.series.job import found_by

@@ -15,9 +15,9 @@ from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, NodeFailure
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
-from harness.core.reimport import forget_imports
 from harness.core.tasks import shielded
 from harness.runs.plan.plugins import CLIENT_CLASSES
+from harness.runs.plan.reimport import forget_imports
 from harness.runtime.client_processes import ClientProcess, SetUp, not_started
 from harness.runtime.unmanaged import Unmanaged
 from harness.target.adapters.custom.target import CustomTarget, Progress

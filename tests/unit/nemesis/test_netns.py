@@ -17,9 +17,9 @@ from harness.core.protocols import FaultContext, Nemesis, Target, TargetOptions
 from harness.core.values import Value
 from harness.nemesis.churn import Churn
 from harness.nemesis.clock import Clock
+from harness.nemesis.delayed_packets import Late
 from harness.nemesis.disk import Disk
 from harness.nemesis.kill import Kill, Power
-from harness.nemesis.late import Late
 from harness.nemesis.links import Corrupt, Duplicate, Loss, Rate, Reorder
 from harness.nemesis.membership import Membership
 from harness.nemesis.partition import Partition
