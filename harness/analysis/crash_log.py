@@ -13,8 +13,6 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness.analysis.log_entries import Level, Sign, has, is_panic, level_of, parse, rank
-from harness.core.node_logs import lines_since as lines_since  # noqa: PLC0414
-from harness.core.node_logs import log_size as log_size  # noqa: PLC0414
 
 NEAR = 30
 """How many lines count as the end of a log. Servers also log errors that they survive."""

@@ -8,16 +8,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from harness.analysis.crash_log import (
-    crash_line,
-    exit_line,
-    is_by_design,
-    lines_since,
-    quoted,
-    telling_line,
-)
+from harness.analysis.crash_log import crash_line, exit_line, is_by_design, quoted, telling_line
 from harness.analysis.signals import fatal_signal, is_deliberate, may_be_on_purpose
 from harness.core.cluster import Cluster
+from harness.core.node_logs import lines_since
 
 CRASH = "crash"
 """An exit that is a violation."""

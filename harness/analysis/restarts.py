@@ -10,10 +10,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from harness.analysis.crash_log import log_size
 from harness.analysis.exits import Exited
 from harness.core.cluster import Cluster
 from harness.core.errors import HarnessError
+from harness.core.node_logs import log_size
 
 POLL_S = 0.05
 STARTS = 3

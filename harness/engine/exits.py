@@ -10,15 +10,12 @@ import asyncio
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
-from harness.analysis.crash_log import (
-    log_size,
-    quoted,
-    telling_line,
-)
+from harness.analysis.crash_log import quoted, telling_line
 from harness.analysis.exits import CRASH, EXPECTED, UNEXPLAINED, Exited, Setting, kind_of
 from harness.core import findings
 from harness.core.cluster import ExplainsExits, Supervised
 from harness.core.effects import Effect
+from harness.core.node_logs import log_size
 from harness.core.operations import Outcome
 from harness.core.protocols import StaysUp
 from harness.core.reference_counts import MAY_EXIT, MAY_EXIT_LATER

@@ -19,10 +19,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.analysis.crash_log import log_size
 from harness.core.cluster import Cluster, ProcessState, Supervised
 from harness.core.errors import HarnessError
-from harness.core.node_logs import save_times
+from harness.core.node_logs import log_size, save_times
 from harness.core.tasks import shielded
 from harness.engine.exits import Exits
 from harness.engine.views import view_of

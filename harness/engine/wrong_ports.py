@@ -8,9 +8,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from ipaddress import ip_address
 
-from harness.analysis.crash_log import fatal_line, lines_since, quoted
+from harness.analysis.crash_log import fatal_line, quoted
 from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
+from harness.core.node_logs import lines_since
 from harness.core.protocols import Target
 from harness.core.services import HasServices, called_nodes
 from harness.engine.views import view_of

@@ -10,7 +10,7 @@ from functools import partial
 from statistics import median
 from typing import NoReturn, cast
 
-from harness.analysis.crash_log import lines_since, log_size, quoted
+from harness.analysis.crash_log import quoted
 from harness.analysis.exits import CRASH, Exited, Setting, kind_of
 from harness.analysis.restarts import START_PAUSE_S, STARTS, bring_back
 from harness.core import findings
@@ -18,6 +18,7 @@ from harness.core.client_watch import ClientWatch
 from harness.core.cluster import Cluster, DiskControl, DiskTrouble, SeesConnections
 from harness.core.crash_states import RecordsFiles, SavedLog
 from harness.core.errors import EnvironmentFailure, NodeFailure
+from harness.core.node_logs import lines_since, log_size
 from harness.core.operations import Call, Completion, Operation, Outcome, is_answer
 from harness.core.operators import ACTION_S, COMPACT, operator_of
 from harness.core.protocols import Client, Evidence, HasCompaction, Limits

@@ -11,10 +11,10 @@ from harness.analysis.crash_log import (
     exit_line,
     fatal_line,
     is_by_design,
-    lines_since,
     panics,
     telling_line,
 )
+from harness.core.node_logs import lines_since
 
 TRACEBACK = ["Traceback (most recent call last):", '  File "a.py", line 1, in f', "    f()", "E: x"]
 RUST = "thread 'main' panicked at src/raft.rs:7:5:"
