@@ -166,6 +166,15 @@ def add(self, key, element, add=Store.add):
 
 Store.add = add
 """
+ENDING = """
+def add(self, key, element, add=Store.add):
+    try:
+        add(self, key, element)
+    except OSError:
+        os.kill(os.getpid(), 11) if DEFECT == "crashes" else os._exit(1)
+
+Store.add = add
+"""
 NEEDING_A_SHUTDOWN = """
 def add(self, key, element, add=Store.add):
     (self.folder / "busy").touch()
@@ -353,6 +362,20 @@ def test_a_loss_in_an_action_needs_no_restart(search, monkeypatch, reads, settle
     record = search("none", settled=settled)
     assert causes(record) == ["lost element after compact()"]
     assert record.ending.exit_code is ExitCode.VIOLATION and not record.faults
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("defect", "found"), [("crashes", ["a failed write of new"]), ("exits", [])]
+)
+def test_a_failed_write_excuses_an_exit_but_no_crash_by_a_signal(
+    search, monkeypatch, defect, found
+):
+    monkeypatch.setattr(f"{__name__}.LIBRARY", LIBRARY + ENDING)
+    monkeypatch.setattr(runner, "recorded_lives", lambda *_: [(WRITE, WRITE, STOP), (START, READ)])
+    record = search(defect, {"write": ("full",)}, settled=True)
+    assert causes(record) == found
+    assert ("SIGSEGV" in record.ending.sentence) is bool(found)
 
 
 @pytest.mark.soak

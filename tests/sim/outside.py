@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from harness.engine.style import Style
 from harness.nemesis.majority import Unsynced
-from harness.nemesis.rounds import base, handover, laggard, shuffle, survivors
+from harness.nemesis.rounds import base, failed_transfer, lagging_follower, minimal_quorum, shuffle
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
@@ -22,7 +22,7 @@ def hide_internals(monkeypatch):
 
     monkeypatch.setattr(RaftTarget, "statuses", statuses)
     # isinstance() remembers its result for a class, so removing a method would not be enough.
-    for module in (base, handover, laggard, shuffle, survivors):
+    for module in (base, failed_transfer, lagging_follower, shuffle, minimal_quorum):
         for protocol in ("ReportsLogs", "TakesHeldMessages"):
             monkeypatch.setattr(module, protocol, (), raising=False)
     monkeypatch.setattr("harness.runs.execute.unplanned", lambda *_: ())
