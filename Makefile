@@ -75,15 +75,15 @@ isolation: $(VENV)/.installed-dev
 	folders=$$($(BIN)/harness get conda:postgresql@18 conda:mongodb@8.0) && \
 	    PATH="$$(printf '%s/bin:' $$folders)$$PATH" \
 	    $(BIN)/harness suite examples/isolation.toml --out runs/isolation $(ARGS) || [ $$? = 1 ]
-	$(BIN)/python -m benchmarks.isolation runs/isolation
+	$(BIN)/python track-record/isolation_table.py runs/isolation
 
-# Measures the tables in docs/track-record.md. Takes hours, and continues after an interruption.
+# Measures the tables in track-record/. Takes hours, and continues after an interruption.
 # Some fixed versions come from Debian unstable, which does not keep old packages.
 SERVERS := $(DATABASES) go-dqlite libunbound8 libxdp1 nats-server openvswitch-common redis-server tarantool zookeeper
 published: $(VENV)/.installed-dev
 	dpkg --status $(SERVERS) >/dev/null 2>&1 || \
 	    { apt-get update && apt-get install --yes --no-install-recommends $(SERVERS); }
-	$(BIN)/python -m benchmarks.published --write $(ARGS)
+	$(BIN)/python track-record/count_published.py --write $(ARGS)
 
 # Writes the pages that are generated from the code.
 docs: $(VENV)/.installed

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 import harness
-from benchmarks.blind_client import Store
 from harness.analysis.quorum_watch import watches
 from harness.core import findings
 from harness.core.outcome import RunOutcome
@@ -16,6 +15,7 @@ from harness.core.run import RunRecord
 from harness.nemesis import majority
 from harness.nemesis.majority import UnsyncedFault
 from harness.store.load import load_run
+from seeded.client import Store
 from tests.cli.commands import need
 from tests.load import (
     LIMIT_NS,
@@ -25,7 +25,7 @@ from tests.rates import at_rate
 
 pytestmark = pytest.mark.netns
 
-SCRIPT = Path(__file__).parents[2] / "benchmarks" / "blind_server.sh"
+SCRIPT = Path(__file__).parents[2] / "track-record" / "seeded" / "server.sh"
 SERVER = (
     f"sh {SCRIPT} {sys.executable} "
     + "{home} {data} --node {node} --peers {nodes:{node}={address}}"

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from benchmarks.isolation import SUITE, described
 from harness.reports.words import spec_command
 from harness.runs.plan.config import combinations
 from harness.sql import variety
+from isolation_table import SUITE, described
 from tests.cli.commands import ROOT, SLOW_START, UNTIL_FOUND, command, environment, need
 from tests.packages import need_file, need_programs
 from tests.rates import first_conclusive

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import isolation
+import isolation_table
 from harness.runs.plan.config import combinations
 from tests.cli.commands import ROOT, harness
 
@@ -43,9 +43,9 @@ def test_a_cell_has_the_level_that_was_kept_and_its_command(
     harness("suite", str(suite), cwd=tmp_path)
     suite.write_text(SUITE % bug)
     page.write_text("<!-- table -->\nold\n<!-- end -->\nkept\n")
-    monkeypatch.setattr(isolation, "SUITE", suite)
-    monkeypatch.setattr(isolation, "PAGE", page)
-    isolation.main(tmp_path / "runs")
+    monkeypatch.setattr(isolation_table, "SUITE", suite)
+    monkeypatch.setattr(isolation_table, "PAGE", page)
+    isolation_table.main(tmp_path / "runs")
     lines = page.read_text().splitlines()
     (row,) = (it for it in lines if it.startswith("| 1 "))
     assert row.startswith(f"| 1 | reference cluster | – | {cell}")
@@ -57,8 +57,10 @@ def test_a_cell_has_the_level_that_was_kept_and_its_command(
 
 
 def test_the_page_has_a_measured_row_for_each_row_of_the_suite() -> None:
-    page = (ROOT / isolation.PAGE).read_text()
-    rows = dict.fromkeys(isolation.described(it) for it, _ in combinations(ROOT / isolation.SUITE))
+    page = (ROOT / isolation_table.PAGE).read_text()
+    rows = dict.fromkeys(
+        isolation_table.described(it) for it, _ in combinations(ROOT / isolation_table.SUITE)
+    )
     for number, (database, asked) in enumerate(rows, 1):
         assert f"| {number} | {database} | {asked} |" in page
     assert "*not measured*" not in page

@@ -1,4 +1,4 @@
-"""Tests when the benchmark of published bugs counts a bug."""
+"""Tests when the track record counts a published bug, and how it writes its pages."""
 
 import json
 import re
@@ -9,14 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs, tuned_bugs
-from benchmarks.published.evidence import FILES
-from benchmarks.published.table import UNLISTED, Table
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
 from harness.runs.plan.config import has_lists, read_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
+from published import pages
+from published.catalogue import LISTS, SYSTEMS, Bug, Version, bugs, tuned_bugs
+from published.evidence import FILES
+from published.table import UNLISTED, Table
 
 OLD, NEW = (Version(Path("shop"), "harness.toml", f"pypi:shop@{it}", ()) for it in "12")
 LOSS = Bug("shop", "loss", "", OLD, NEW, evidence={"verdict": "lost", "command": "partition"})
@@ -51,6 +52,36 @@ def test_a_bug_needs_its_evidence_and_a_control_without_it(tmp_path, affected, f
     store(tmp_path / NEW.name, fixed, code)
     assert table.counts(LOSS) == counts
     assert (table.control(LOSS) == UNLISTED) == (fixed == "crashed")
+
+
+@pytest.mark.parametrize("name", pages.PAGES)
+def test_the_tables_go_to_their_page_and_the_totals_to_the_manual(
+    tmp_path: Path, name: str
+) -> None:
+    page = pages.PAGES[name]
+    assert (pages.ROOT / page.path).read_text().startswith(page.introduction())
+    before = (pages.ROOT / pages.MANUAL).read_text()
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "track-record").mkdir()
+    (tmp_path / pages.MANUAL).write_text(before)
+    store(tmp_path / OLD.name, "lost", 1)
+    store(tmp_path / NEW.name, "", 0)
+    reported = replace(LOSS, url="report", harm="Loses a write.")
+    unreported = replace(OTHER, name="stale", confirmed_by="confirm/stale.py")
+
+    pages.write(Table([reported, unreported], tmp_path), name, tmp_path)
+
+    tables = (tmp_path / page.path).read_text()
+    assert re.search(r"\| shop 1, \[loss\]\(report\) \| Loses a write. \| \d+ \| 2 passes ", tables)
+    assert "| shop 2, [stale](published/confirm/stale.py) |  | missed |" in tables
+    after = (tmp_path / pages.MANUAL).read_text()
+    changed = [
+        new for old, new in zip(before.splitlines(), after.splitlines(), strict=True) if new != old
+    ]
+    assert changed == [
+        "The suite found **1 of 1** bugs, in 1 systems.",
+        "The fixed version passes for 1. No other fix was tested.",
+    ]
 
 
 @pytest.mark.parametrize("name", sorted(LISTS.keys() - {SYSTEMS.name}))

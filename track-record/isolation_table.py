@@ -1,6 +1,6 @@
 """Writes the results of ``examples/isolation.toml`` into ``docs/real-systems.md``.
 
-    python -m benchmarks.isolation runs/isolation
+    python track-record/isolation_table.py runs/isolation
 
 Each cell shows the newest run of its combination in this folder of runs. The output has the command
 of each cell.

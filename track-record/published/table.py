@@ -1,20 +1,25 @@
-"""Decides which bugs count, and writes the tables of ``docs/track-record.md``."""
+"""Decides which bugs count, and describes the results in totals and tables."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
-from benchmarks.published.catalogue import Bug, Version
-from benchmarks.published.evidence import Violation, unexplained, violations
-from benchmarks.published.suite import RESULT
 from harness.core.verdict import ExitCode
+from published.catalogue import Bug, Version
+from published.evidence import Violation, unexplained, violations
+from published.suite import RESULT
 
-PASSES, OTHERS, UNLISTED = "passes", "has other bugs", "has unlisted violations"
+PASSES = "passes"
+OTHERS = "has other bugs"
+UNLISTED = "has unlisted violations"
+
+Columns = dict[str, Callable[[Bug], str]]
+"""The title of each column, and the function that fills its cells."""
 
 
 @dataclass(frozen=True)
@@ -55,32 +60,36 @@ class Table:
         is_controlled = not bug.fixed or self.control(bug) in (PASSES, OTHERS, UNLISTED)
         return self.found_s(bug) is not None and is_controlled
 
-    def lines(self) -> Iterator[str]:
-        published = [it for it in self.bugs if not (it.documented or it.confirmed_by)]
-        found = [*filter(self.counts, published)]
-        systems = len({it.system for it in found})
-        yield f"The suite found **{len(found)} of {len(published)}** bugs, in {systems} systems."
+    @property
+    def published(self) -> list[Bug]:
+        """The bugs that are in the totals."""
+        return [bug for bug in self.bugs if not (bug.documented or bug.confirmed_by)]
+
+    def totals(self) -> str:
+        found = [bug for bug in self.published if self.counts(bug)]
+        systems = len({bug.system for bug in found})
+        score = f"{len(found)} of {len(self.published)}"
+        lines = [f"The suite found **{score}** bugs, in {systems} systems."]
         controls = Counter(self.control(bug) for bug in found if bug.fixed)
-        endings = ", ".join(f"{words} for {count}" for words, count in controls.most_common())
-        yield f"The fixed version {endings}. No other fix was tested." if controls else ""
-        missed = [it for it in published if it not in found]
-        usual: dict[str, Callable[[Bug], str]] = {
-            "harm": attrgetter("harm"),
-            "seconds": self._after,
-        }
-        for title, some, columns in (
+        if controls:
+            endings = ", ".join(f"{words} for {count}" for words, count in controls.most_common())
+            lines.append(f"The fixed version {endings}. No other fix was tested.")
+        return "\n".join(lines)
+
+    def tables(self) -> str:
+        """The tables in Markdown. Their links are relative to ``track-record/``."""
+        found = [bug for bug in self.published if self.counts(bug)]
+        missed = [bug for bug in self.published if bug not in found]
+        unreported = [bug for bug in self.bugs if bug.confirmed_by]
+        usual: Columns = {"harm": attrgetter("harm"), "seconds": self._after}
+        sections: list[tuple[str, list[Bug], Columns]] = [
             ("Found", found, {**usual, "fixed version": self._fixed}),
             ("Missed", missed, {"probably needs": self._needs}),
-            ("No report found", [it for it in self.bugs if it.confirmed_by], usual),
-        ):
-            if not some:
-                continue
-            yield f"\n### {title}\n\n| bug | {' | '.join(columns)} |"
-            yield "|---" * (1 + len(columns)) + "|"
-            for bug in some:
-                link = bug.url or f"../benchmarks/published/{bug.confirmed_by}"
-                name = f"{bug.system} {bug.affected.number}, [{bug.name}]({link})"
-                yield f"| {name} | {' | '.join(it(bug) for it in columns.values())} |"
+            ("No report found", unreported, usual),
+        ]
+        return "\n\n".join(
+            _section(title, bugs, columns) for title, bugs, columns in sections if bugs
+        )
 
     def _after(self, bug: Bug) -> str:
         if (found_s := self.found_s(bug)) is not None:
@@ -94,3 +103,13 @@ class Table:
         if self.found_s(bug) is not None:
             return f"It was found, but {self._fixed(bug)} too"
         return bug.needs.removesuffix(".") if self._result(bug.affected) else "A run"
+
+
+def _section(title: str, bugs: Sequence[Bug], columns: Columns) -> str:
+    lines = [f"## {title}", "", f"| bug | {' | '.join(columns)} |"]
+    lines.append("|---" * (1 + len(columns)) + "|")
+    for bug in bugs:
+        link = bug.url or f"published/{bug.confirmed_by}"
+        name = f"{bug.system} {bug.affected.number}, [{bug.name}]({link})"
+        lines.append(f"| {name} | {' | '.join(cell(bug) for cell in columns.values())} |")
+    return "\n".join(lines)

@@ -1,9 +1,9 @@
 """Measures for how many seeded bugs ``harness explain`` finds the known trigger.
 
-    python -m benchmarks.explanations
-    python -m benchmarks.explanations --test-count 50 --out runs/explained 5 19
+    python track-record/count_explained.py
+    python track-record/count_explained.py --test-count 50 --out runs/explained 5 19
 
-The numbers select bugs. The triggers are in ``benchmarks/known_triggers.py``.
+The numbers select bugs. The triggers are in ``seeded/known_triggers.py``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.known_triggers import NO_FAULT, TRIGGERS, Case
 from harness.core.explanation import NARROW_NS
 from harness.core.plan import RunSpec
 from harness.core.run import RunRecord
@@ -25,6 +24,7 @@ from harness.runs.plan.prepare import prepare
 from harness.runs.search.shrink import first_violation
 from harness.runs.series.seeded_bugs import MIXES, cells
 from harness.target.bugs import BUGS
+from seeded.known_triggers import NO_FAULT, TRIGGERS, Case
 
 FIRST_SEEDS = {
     "swarm": {1: 2, 2: 1, 6: 2, 7: 2, 8: 2, 10: 2, 11: 2, 15: 2, 16: 1, 20: 1, 23: 4, 25: 9}

@@ -1,8 +1,8 @@
 """Counts the published bugs that ``harness suite`` finds without hints.
 
-    python -m benchmarks.published --write      # all versions; rewrites docs/track-record.md
-    python -m benchmarks.published 'etcd*'      # only these versions, such as etcd@3.4.16
-    python -m benchmarks.published --list blind-2 --budget 5m
+    python track-record/count_published.py --write    # all versions; rewrites the tables and totals
+    python track-record/count_published.py 'etcd*'    # only these versions, such as etcd@3.4.16
+    python track-record/count_published.py --list blind-2 --budget 5m
 
 Versions that have a result in --out are run again only if they are named. A fixed version is run
 only if the suite has found its bug.
@@ -16,14 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 from fnmatch import fnmatch
 from pathlib import Path
 
-from benchmarks.published.catalogue import LISTS, SYSTEMS, Version, bugs, tuned_bugs
-from benchmarks.published.suite import RESULT, search
-from benchmarks.published.table import Table
 from harness.core.errors import HarnessError
 from harness.core.units import parse_time
-
-PAGE = Path(__file__).parents[2] / "docs" / "track-record.md"
-END = "<!-- end -->"
+from published import pages
+from published.catalogue import LISTS, SYSTEMS, Version, bugs, tuned_bugs
+from published.suite import RESULT, search
+from published.table import Table
 
 
 def main() -> None:
@@ -36,8 +34,10 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="How many suites run at a time.")
     parser.add_argument("--out", type=Path, default=Path("runs/published"))
-    parser.add_argument("--write", action="store_true", help="Write the table into the docs.")
+    parser.add_argument("--write", action="store_true", help="Rewrite the tables and the totals.")
     given = parser.parse_args()
+    if given.write and given.list not in pages.PAGES:
+        parser.error(f"The list {given.list} has no page. Leave out --write to print its tables.")
     is_blind = given.list != SYSTEMS.name
     listed = [*bugs(LISTS[given.list])] if is_blind else tuned_bugs()
     table = Table(listed, given.out.absolute() / given.list)
@@ -46,7 +46,7 @@ def main() -> None:
     versions = dict.fromkeys([*affected, *fixed])
 
     def run(version: Version) -> None:
-        own = [it for it in table.bugs if it.affected == version]
+        own = [bug for bug in table.bugs if bug.affected == version]
         # The evidence of a blind list is a guess from the reports, so it must not end a suite.
         enough = [] if is_blind or version in fixed else own
         try:
@@ -54,14 +54,20 @@ def main() -> None:
         except HarnessError as error:
             print(f"{version.name}: {error}", flush=True)
             return
-        found = ", ".join(it.name for it in own if table.found_s(it) is not None)
+        found = ", ".join(bug.name for bug in own if table.found_s(bug) is not None)
         print(f"{version.name}: exit code {code}, found {found or 'no listed bug'}", flush=True)
-        for it in table.unexplained(version):
-            print(f"  not listed: {it.folder}", flush=True)
+        for violation in table.unexplained(version):
+            print(f"  not listed: {violation.folder}", flush=True)
 
-    named = [it for pattern in given.versions for it in versions if fnmatch(it.name, pattern)]
+    named = [
+        version
+        for pattern in given.versions
+        for version in versions
+        if fnmatch(version.name, pattern)
+    ]
     if given.versions and not named:
-        parser.error(f"There is no such version. Name {', '.join(it.name for it in versions)}.")
+        names = ", ".join(version.name for version in versions)
+        parser.error(f"There is no such version. Name {names}.")
 
     def run_all(wanted: Iterable[Version]) -> None:
         due = (one for one in wanted if named or not (table.out / one.name / RESULT).exists())
@@ -71,14 +77,10 @@ def main() -> None:
     run_all(named or affected)
     if not named:
         run_all(bug.fixed for bug in table.bugs if bug.fixed and table.found_s(bug) is not None)
-    text = "\n".join(table.lines())
     if given.write:
-        before, begin, rest = PAGE.read_text().partition(f"<!-- {given.list} -->")
-        if not begin:
-            parser.error(f"{PAGE} has no place for the table. Add <!-- {given.list} --> and {END}.")
-        PAGE.write_text(f"{before}{begin}\n\n{text}\n\n{END}{rest.partition(END)[2]}")
+        pages.write(table, given.list)
     elif not named:
-        print(text)
+        print(table.totals(), table.tables(), sep="\n\n")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The known trigger of each of the seeded bugs 1 to 33, for ``benchmarks.explanations``.
+"""The known trigger of each of the seeded bugs 1 to 33, for ``count_explained.py``.
 
 The table was written from the descriptions and the code of the bugs, before any explanation was
 computed. Do not change it to fit results. A trigger matches only the first event of the largest

@@ -12,11 +12,11 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
-from benchmarks.published.catalogue import Bug, Version
-from benchmarks.published.debian import unpack
-from benchmarks.published.evidence import violations
 from harness.core.errors import EnvironmentFailure
 from harness.runtime import programs
+from published.catalogue import Bug, Version
+from published.debian import unpack
+from published.evidence import violations
 
 RESULT = "result.json"
 

@@ -1,6 +1,6 @@
 """Counts the runs that show a published race, with and without ``--nemesis pause:threads``.
 
-    python -m benchmarks.races [NAME…]
+    python track-record/count_races.py [NAME…]
 
 Runs that have a result in --out are not repeated.
 """
@@ -16,10 +16,10 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-from benchmarks.published.evidence import FILES
-from benchmarks.published.suite import install
+from published.evidence import FILES
+from published.suite import install
 
-HERE = Path(__file__).parent
+RACES = Path(__file__).absolute().with_name("races")
 HOLDS, SEEDS = "pause:threads", (1, 2, 3)
 LOAD = "--rate 1000 --time-limit 40 --keep-going"
 
@@ -32,7 +32,7 @@ def run(race: dict[str, Any], version: str, nemesis: str, seed: int, out: Path) 
         env = os.environ | {
             "PACKAGE": str(folders[0]),
             "PATH": f"{folders[0]}/bin:{os.environ['PATH']}",
-            "PYTHONPATH": ":".join(map(str, (HERE.parents[1], *folders))),
+            "PYTHONPATH": ":".join(map(str, (RACES.parent, *folders))),
         }
         if "preload" in race:
             env["LD_PRELOAD"] = f"{folders[0]}/{race['preload']}"
@@ -40,7 +40,7 @@ def run(race: dict[str, Any], version: str, nemesis: str, seed: int, out: Path) 
         command = [sys.executable, "-P", "-m", "harness", "run", *options, f"--out={out}"]
         out.mkdir(parents=True, exist_ok=True)
         with (out / "output.txt").open("w") as output:
-            folder = HERE / race.get("folder", "")
+            folder = RACES / race.get("folder", "")
             code = subprocess.call(command, cwd=folder, env=env, stdout=output, stderr=output)
         result.write_text(str(code))
     is_hit = all(
@@ -53,7 +53,7 @@ def run(race: dict[str, Any], version: str, nemesis: str, seed: int, out: Path) 
 
 
 def main() -> None:
-    races = tomllib.loads((HERE / "races.toml").read_text())["race"]
+    races = tomllib.loads((RACES / "races.toml").read_text())["race"]
     races = {race["name"]: race for race in races}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=[*races], help="The races. Default: all.")

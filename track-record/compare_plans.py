@@ -1,7 +1,7 @@
 """Compares how often combined fault plans and single nemeses find bugs on real nodes.
 
-    python -m benchmarks.plans job_queue store ids --nemesis partition kill partition,kill
-    python -m benchmarks.plans early-ack local-read-leader
+    PYTHONPATH=. python track-record/compare_plans.py store ids --nemesis kill partition,kill
+    PYTHONPATH=. python track-record/compare_plans.py early-ack local-read-leader
 
 A subject is a service in ``tests/services``, or a seeded bug of the reference Raft. ``--correct``
 runs the subjects without their bugs.

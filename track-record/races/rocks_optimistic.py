@@ -1,8 +1,8 @@
 """Adds a compare-and-set in an optimistic transaction to the registers in RocksDB."""
 
 import harness
-from benchmarks.races import rocks
-from benchmarks.races.rocks import call, fetch, sized
+from races import rocks
+from races.rocks import call, fetch, sized
 
 
 class OptimisticRocksDB(rocks.RocksDB):

@@ -1,7 +1,7 @@
 """Counts the seeded bugs that a user would find, who has no traces and does not know the bug.
 
-    python -m benchmarks.blind                  # all bugs that can change an answer
-    python -m benchmarks.blind early-ack none   # `none` is the correct server
+    python track-record/count_seeded.py                  # all bugs that can change an answer
+    python track-record/count_seeded.py early-ack none   # `none` is the correct server
 
 The reference server is started through ``--server``, with an ordinary client. Each bug gets the
 same ``harness suite``, which is stopped at the first violation or after three minutes.
@@ -22,6 +22,7 @@ from tempfile import mkdtemp
 
 from harness.target.bugs import BUGS
 
+SEEDED = Path(__file__).absolute().with_name("seeded")
 LIMIT_S = 180
 LEFT_OUT = {
     "vote-forgotten": "changes no answer",
@@ -31,7 +32,7 @@ LEFT_OUT = {
     "duplicate-refused": "needs a duplicated message, which TCP prevents",
 }
 SERVER = (
-    shlex.join(["sh", str(Path(__file__).with_name("blind_server.sh")), sys.executable])
+    shlex.join(["sh", str(SEEDED / "server.sh"), sys.executable])
     + " {home} {data} --node {node} --peers {nodes:{node}={address}}"
 )
 SUITE = """
@@ -50,7 +51,7 @@ def search(out: Path, seed: int, bug: str) -> bool:
     out.mkdir(parents=True, exist_ok=True)
     folder = Path(mkdtemp(prefix=f"{bug}.", dir=out))
     server = SERVER + ("" if bug == "none" else f" --bug {bug}")
-    client = str(Path(__file__).with_name("blind_client.py"))
+    client = str(SEEDED / "client.py")
     (folder / "harness.toml").write_text(
         f"[target]\nnodes = 3\nserver = {json.dumps(server)}\n"
         f"[client]\nfile = {json.dumps(client)}{SUITE}"

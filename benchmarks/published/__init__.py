@@ -1,1 +1,0 @@
-"""The benchmark of published bugs. Each list has a folder for each deployment."""

@@ -1,0 +1,1 @@
+"""The published bugs. Each list has a folder for each deployment."""
