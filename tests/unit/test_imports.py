@@ -85,3 +85,9 @@ def test_checking_a_file_loads_no_slow_library(tmp_path: Path) -> None:
     exit_code, *loaded = printed.splitlines()[-1].split()
     assert exit_code == "1"
     assert {"asyncio", "jinja2", "networkx", "rich", "harness.engine"}.isdisjoint(loaded)
+
+
+def test_the_live_check_starts_without_the_engine() -> None:
+    code = "import sys, harness.runs.judge.live_process; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert {"asyncio", "harness.engine", "harness.store"}.isdisjoint(loaded)

@@ -1,66 +1,34 @@
 """The live check: searches for a violation while the run continues.
 
-It runs in its own process, so that it never delays the engine's event loop. The process reads
-history.jsonl while the engine writes it. The process ends when its standard input closes.
+It runs in its own process (:mod:`harness.runs.judge.live_process`), so that it never delays the
+engine's event loop.
 
 A simulated run has its live check in the process of the harness. It cannot delay the run there,
 because virtual time does not pass during a search.
-
-    python -m harness.runs.judge.live_check HISTORY MODEL [ISOLATION_LEVEL]
 """
 
 from __future__ import annotations
 
 import asyncio
-import os
-import select
-import signal
-import sys
-import time
 from collections.abc import Collection
-from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
-from io import BytesIO
 from math import inf
 from pathlib import Path
 from subprocess import PIPE
 
-from harness.checker.live import LiveCheck, LiveVerdict
-from harness.checker.live_transactions import GROWTH, LiveTransactions
-from harness.checker.model import Model
-from harness.checker.models.registry import MODELS, parse_model
+from harness.checker.live import LiveVerdict
+from harness.checker.models.registry import parse_model
 from harness.core.children import Child
 from harness.core.clock import Timekeeper
 from harness.core.events import JudgedSoFar, RunEvent, ViolationNoticed
 from harness.core.isolation import ISOLATION_LEVELS
 from harness.core.operations import Complete, Invoke
-from harness.core.protocols import Limits, Workload
+from harness.core.protocols import Workload
 from harness.core.run import Noticed
-from harness.core.transactions import TRANSACTION_MODELS
-from harness.core.verdict import Verdict
 from harness.engine import PreparedRun, Watch
 from harness.engine.journal import Journal
-from harness.histories.compiled_reader import read_own
-from harness.histories.jsonl_reader import read_jsonl
-from harness.histories.tail import Tail
-from harness.store import load_run
-from harness.store.codec import parse, to_json
-
-LIMITS = Limits(time_s=5.0, memory_bytes=512 << 20)
-"""Limits of the live check. The check after the run has higher ones."""
-
-NICE = 10
-"""The nice value of the process, so that the nodes and the clients have a higher priority."""
-
-READ_S = 0.05
-"""Seconds between two reads of the history."""
-
-LOOK_S, SHARE = 0.25, 4
-"""How often the live check searches for a violation.
-
-A search starts at least ``LOOK_S`` seconds after the start of the previous one. After a long search
-the pause is longer, so that searches take at most a quarter (1/``SHARE``) of the time.
-"""
+from harness.runs.judge import live_process
+from harness.store.codec import parse
 
 EVERY = 64
 """The number of operations between two searches of the live check, if the run is simulated."""
@@ -107,10 +75,6 @@ def isolation_level(checkers: Collection[str]) -> str:
     return next((name for name in checkers if name in ISOLATION_LEVELS), "")
 
 
-def _live_check(model: Model | str, level: str, limits: Limits) -> LiveCheck | LiveTransactions:
-    return LiveTransactions(str(model), level, limits) if level else LiveCheck(model, limits)
-
-
 class InlineLiveChecker:
     """The live check of a simulated run.
 
@@ -120,7 +84,9 @@ class InlineLiveChecker:
     def __init__(self, model: str, keep_going: bool, level: str = "") -> None:
         self.keep_going = keep_going
         # Only the amount of work limits the search, because a clock would make runs differ.
-        self._search = _live_check(model, level, replace(LIMITS, time_s=inf))
+        self._search = live_process.live_search(
+            model, level, replace(live_process.LIMITS, time_s=inf)
+        )
         self._new = asyncio.Event()
         self._ended = 0
         self.so_far: LiveVerdict | None = None
@@ -162,8 +128,7 @@ class LiveChecker:
 
         Never returns if ``keep_going`` is set, because the load then continues after a violation.
         """
-        arguments = (str(self.history), self.model, self.level)
-        command = (sys.executable, "-m", "harness.runs.judge.live_check", *arguments)
+        command = live_process.command(self.history, self.model, self.level)
         try:
             child = Child(command, stdin=PIPE, stdout=PIPE)
         except OSError as error:
@@ -178,22 +143,6 @@ class LiveChecker:
             finally:
                 await child.stop()
         await asyncio.Event().wait()  # A return would stop the load.
-
-
-def _follow_transactions(path: Path, search: LiveTransactions) -> None:
-    """Reads the whole file for each analysis. The compiled core then needs no Python objects."""
-    size = due = 0.0
-    while not select.select([sys.stdin], [], [], LOOK_S)[0]:
-        if (began := time.monotonic()) < due or path.stat().st_size <= GROWTH * size:
-            continue
-        lines = path.read_bytes()
-        lines = lines[: lines.rindex(b"\n") + 1]
-        history = (read_own(BytesIO(lines), str(path)) or read_jsonl(lines, str(path))).history
-        completed = lines.count(b"\n") - 1 - len(history)
-        size, lines = len(lines), b""
-        so_far = search.verdict_of(history, completed, history.until_ns())
-        os.write(sys.stdout.fileno(), to_json(so_far))
-        due = began + SHARE * (time.monotonic() - began) if so_far.verdict is Verdict.VALID else inf
 
 
 @dataclass(slots=True)
@@ -224,57 +173,3 @@ class LiveResults:
         )
         self.journal.publish(ViolationNoticed(now, noticed))
         return not self.keep_going
-
-
-def follow(history: Path, model: Model | str, level: str = "") -> None:
-    """Checks a growing history until standard input closes, and prints each new result.
-
-    Searches start at least ``LOOK_S`` seconds apart, and take at most 1/``SHARE`` of the time.
-    """
-    search, tail = _live_check(model, level, LIMITS), Tail()
-    if isinstance(search, LiveTransactions):
-        _follow_transactions(history, search)
-        return
-    due = 0.0
-    changed = False
-    with history.open("rb") as file:
-        while not select.select([sys.stdin], [], [], READ_S)[0]:
-            for event in tail.read(file.read()):
-                search.feed(event)
-                changed = True
-            began = time.monotonic()
-            if changed and began >= due:
-                changed = False
-                with redirect_stdout(sys.stderr):  # A user's model may print.
-                    so_far = search.check()
-                os.write(sys.stdout.fileno(), to_json(so_far))
-                due = began + max(LOOK_S, SHARE * (time.monotonic() - began))
-                if so_far.violation is not None:
-                    due = inf
-
-
-def _own_model(folder: Path, model: str) -> Model | str:
-    """Makes the user's models and functions known in this process. Returns the run's model."""
-    # Most live checks start sooner without these.
-    from harness.checker.application.states import States
-    from harness.runs.plan.plugins import application, plug_in
-
-    plan = load_run(folder).plan
-    with redirect_stdout(sys.stderr):  # The standard output is for verdicts.
-        for file in plan.spec.plugins if plan else ():
-            plug_in(file)
-        app = application(model)
-        return States(app).model(invariants=True) if app else model
-
-
-def main() -> None:
-    """Runs the live check as a separate process."""
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    os.nice(NICE)
-    history, model = Path(sys.argv[1]), sys.argv[2]
-    is_ours = model.partition(":")[0] in {*MODELS, *TRANSACTION_MODELS}
-    follow(history, model if is_ours else _own_model(history.parent, model), *sys.argv[3:])
-
-
-if __name__ == "__main__":
-    main()

@@ -19,6 +19,7 @@ from harness.core.values import Value
 from harness.core.verdict import Verdict
 from harness.engine.journal import Journal
 from harness.histories.jsonl import Header, HistoryWriter
+from harness.runs.judge import live_process
 from harness.runs.judge.live_check import EVERY, InlineLiveChecker, judged_live
 from tests.pairing import pair
 
@@ -96,7 +97,7 @@ def test_the_live_process_reads_the_growing_history_and_ends_with_its_input(tmp_
     path = tmp_path / "history.jsonl"
     writer = HistoryWriter(path, Header(model="register"))
     with subprocess.Popen(
-        [sys.executable, "-m", "harness.runs.judge.live_check", str(path), "register"],
+        live_process.command(path, "register"),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
