@@ -31,8 +31,10 @@ END_S = 5.0
 LAST_LINES = 5
 
 _BOOT = (
-    "import sys; sys.path.insert(0, sys.argv.pop(1)); "
-    "from harness.agent.__main__ import main; sys.exit(main(sys.argv[1:]))"
+    # Modules are never garbage, so the collector need not visit them, now or at the exit.
+    "import gc, sys; sys.path.insert(0, sys.argv.pop(1)); gc.disable(); "
+    "from harness.agent.__main__ import main; gc.freeze(); gc.enable(); "
+    "sys.exit(main(sys.argv[1:]))"
 )
 
 
