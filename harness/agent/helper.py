@@ -23,8 +23,10 @@ from harness.agent.tools import ToolFailed
 _ANSWER_S = 15.0
 _RECEIVE = 1 << 17
 _BOOT = (
-    "import sys; sys.path.insert(0, sys.argv[1]); "
-    "from harness.agent.{} import main; main([int(number) for number in sys.argv[2:]])"
+    # Modules are never garbage, so the collector need not visit them, now or at the exit.
+    "import gc, sys; sys.path.insert(0, sys.argv[1]); gc.disable(); "
+    "from harness.agent.{} import main; gc.freeze(); gc.enable(); "
+    "main([int(number) for number in sys.argv[2:]])"
 )
 
 

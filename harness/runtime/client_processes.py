@@ -30,7 +30,9 @@ from harness.core.tasks import shielded, task_group
 from harness.runtime.messages import Messages
 
 _PROGRAM = (
-    "import sys; sys.path[:] = sys.argv[3:]; from harness.runs.client_process import main; "
+    # Modules are never garbage, so the collector need not visit them, now or at the exit.
+    "import gc, sys; sys.path[:] = sys.argv[3:]; gc.disable(); "
+    "from harness.runs.client_process import main; gc.freeze(); gc.enable(); "
     "main(*map(int, sys.argv[1:3]))"
 )
 CLOSE_S = 2.0

@@ -20,6 +20,7 @@ from harness.agent import linux
 from harness.agent.disk import writeback
 from harness.agent.helper import Helper
 from harness.agent.machines import Machine
+from harness.agent.servers.processes import reap_later
 from harness.agent.tools import Refused
 
 PART = 1 << 20
@@ -66,7 +67,8 @@ class Disks:
             # Only the helper may keep the connection open. Otherwise requests would wait for ever,
             # instead of failing, when the helper dies.
             os.close(connection)
-            writeback.watch(f"/proc/{inits.get(node) or 'self'}/root{mount_points[node]}")
+            root = f"/proc/{inits.get(node) or 'self'}/root{mount_points[node]}"
+            reap_later(writeback.watch(root))
 
     def ask(self, node: str, method: str, **arguments: Any) -> Any:
         """Sends a request for a node's disk. See :meth:`harness.agent.disk.fuse.Mount.request`.

@@ -14,8 +14,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness.agent.servers.processes import reap_later
-
 NAME = ".quorum-writeback"
 
 # The disk answers the ioctl when the page is clean again.
@@ -29,11 +27,10 @@ while True:
 """
 
 
-def watch(root: Path | str) -> None:
-    """Starts the process for the disk that is mounted at ``root``."""
-    command, quiet = [sys.executable, "-I", "-S", "-c", _PROGRAM], subprocess.DEVNULL
+def watch(root: Path | str) -> subprocess.Popen[bytes]:
+    """Starts the process for the disk that is mounted at ``root``. The caller must reap it."""
+    quiet = subprocess.DEVNULL
     with Path(root, NAME).open("r+b", buffering=0) as file:
-        command.append(str(number := file.fileno()))
-        reap_later(
-            subprocess.Popen(command, stdin=quiet, stdout=quiet, stderr=quiet, pass_fds=[number])
-        )
+        number = file.fileno()
+        command = [sys.executable, "-I", "-S", "-c", _PROGRAM, str(number)]
+        return subprocess.Popen(command, stdin=quiet, stdout=quiet, stderr=quiet, pass_fds=[number])

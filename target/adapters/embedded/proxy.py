@@ -30,8 +30,9 @@ from harness.target.adapters.embedded.sql import RemoteConnection, UrlDatabase
 from harness.target.adapters.embedded.wire import PORT, VARIABLE, Library, Raised, Wire
 
 _HOST = (
-    "import os, sys; sys.path[:] = os.environ['HARNESS_PATH'].split(':'); "
-    "from harness.runs.embedded_host import main; main(*sys.argv[1:])"
+    # Modules are never garbage, so the collector need not visit them, now or at the exit.
+    "import gc, os, sys; sys.path[:] = os.environ['HARNESS_PATH'].split(':'); gc.disable(); "
+    "from harness.runs.embedded_host import main; gc.freeze(); gc.enable(); main(*sys.argv[1:])"
 )
 _PAUSES_S = [0.002 * 1.2**attempt for attempt in range(10)]
 """A host starts in milliseconds, and waiting for it here costs much less than a new client."""
