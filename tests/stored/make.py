@@ -8,8 +8,9 @@ The archive also contains the values that the same version reads from the sample
 archive to this folder for each release. This file has to run with all versions, so it imports no
 other test module.
 
-A version with ``--runtime vm`` needs QEMU and the guest's kernel. ``vm.json`` names every file that
-the guest reads, so install that version in a neutral folder, and set ``HOME`` and ``PATH``.
+The runs on real nodes need network namespaces, FUSE and ptrace. The run with ``--runtime vm`` is
+made only if QEMU is installed. ``vm.json`` names every file that the guest reads, so install that
+version in a neutral folder, and set ``HOME`` and ``PATH``.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import dataclasses
 import io
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -72,6 +74,123 @@ class Tickets:
     def sold(self, concert):
         return len(list(self.db.execute("SELECT 1 FROM tickets WHERE concert = ?", [concert])))
 """
+LIBRARY = """
+import os
+from pathlib import Path
+
+class Files:
+    '''Registers in files. Writes sync no folder, and compact() overwrites files in place.'''
+
+    def __init__(self, node):
+        self.folder = Path(node.data)
+
+    def read(self, key):
+        path = self.folder / key
+        return int(path.read_text()) if path.exists() else None
+
+    def write(self, key, value):
+        with open(self.folder / "new", "w") as file:
+            print(value, file=file, flush=True)
+            os.fsync(file.fileno())
+        os.rename(self.folder / "new", self.folder / key)
+
+    def compact(self):
+        for path in self.folder.glob("k*"):
+            path.write_text(path.read_text())
+"""
+DATABASE = """
+import sqlite3
+
+class SQLite:
+    def __init__(self, node):
+        print("opening the database", flush=True)
+        self.db = sqlite3.connect(f"{node.data}/store.db", isolation_level=None)
+        self.db.execute("PRAGMA journal_mode = WAL")
+        self.db.execute("PRAGMA synchronous = FULL")
+        self.db.execute("CREATE TABLE IF NOT EXISTS store (k TEXT PRIMARY KEY, v INTEGER)")
+
+    def read(self, key):
+        rows = self.db.execute("SELECT v FROM store WHERE k = ?", (key,)).fetchall()
+        return rows[0][0] if rows else None
+
+    def write(self, key, value):
+        self.db.execute("REPLACE INTO store VALUES (?, ?)", (key, value))
+
+    def compact(self):
+        self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def close(self):
+        self.db.close()
+"""
+SERVICE = """
+import json, sys
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.request import urlopen
+
+elements = set()
+
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        if sys.argv[1:]:
+            answer = urlopen(f"http://{sys.argv[1]}{self.path}", b"").read()
+        elif self.path.startswith("/add/"):
+            elements.add(int(self.path.rpartition("/")[2]))
+            answer = b"null"
+        else:
+            answer = json.dumps(sorted(elements)).encode()
+        self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + answer)
+        print(self.path, flush=True)
+
+ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+"""
+SERVICE_CLIENT = """
+import json
+from urllib.request import urlopen
+
+class Elements:
+    def __init__(self, node):
+        self.address = node.address(8000)
+
+    def add(self, key, element):
+        urlopen(f"http://{self.address}/add/{element}", b"", 5).close()
+
+    def read(self, key):
+        with urlopen(f"http://{self.address}/read", b"", 5) as answer:
+            return json.load(answer)
+"""
+SERVICES = """
+[services.db]
+command = "python3 service.py"
+
+[services.api]
+command = "python3 service.py {db:8000}"
+after = ["db"]
+
+[target]
+entry = ["api"]
+
+[client]
+file = "elements.py"
+"""
+SEARCH = """
+[target]
+embedded = "files.py"
+[run]
+concurrency = 1
+time-limit = "25s"
+[suite]
+nemeses = ["crash:every"]
+seeds = 1
+seed = 5
+"""
+USER_FILES = {
+    "database.py": DATABASE,
+    "elements.py": SERVICE_CLIENT,
+    "files.py": LIBRARY,
+    "search.toml": SEARCH,
+    "service.py": SERVICE,
+}
+"""What the runs on real nodes test. The archive has these files, because replays need them."""
 
 CHECKED = ("verdict", "exit_code", "model", "operations")
 ANOMALY = ("kind", "operations", "culprit", "key", "at_ns")
@@ -158,6 +277,24 @@ def describe_later() -> dict[str, Any]:
     }
 
 
+def describe_real() -> dict[str, Any]:
+    """Like :func:`describe`, for the samples of :func:`make_real`."""
+    plans = [*Path("real").glob("*/2*/plan.json"), *Path("search").glob("*/2*/**/plan.json")]
+    runs = sorted(str(path.parent) for path in plans)
+    records = {run: load_run(Path(run)) for run in runs}
+    with closing(Results(Path("search"))) as results:
+        suite = results.suite(1)
+        visits = [results.visits(combination) for combination in results.combinations(1)]
+    return {
+        "records": records,
+        "evidence": {run: load_evidence(Path(run)) for run in runs},
+        "logs": {run: record.read_logs(0) for run, record in records.items()},
+        "suite": suite,
+        "visits": visits,
+        "checked": {run: check(run) for run in runs},
+    }
+
+
 def harness(*arguments: str, until: Callable[[], bool] | None = None, end: int = 0) -> None:
     """Runs a command of the harness. Sends it the signal ``end`` as soon as ``until()`` is true."""
     process = subprocess.Popen([sys.executable, "-m", "harness", *arguments])
@@ -193,7 +330,8 @@ def make_later() -> None:
     Path("tickets.py").write_text(APPLICATION)
     for workload in ("list-append", "tickets.py"):
         harness(*run, "--time-limit", "2", "--sql", "sqlite:///test.db", "--workload", workload)
-    harness(*run, "--time-limit", "1", "--runtime", "vm", "--nodes", "1", "--nemesis", "none")
+    if shutil.which("qemu-system-x86_64"):
+        harness(*run, "--time-limit", "1", "--runtime", "vm", "--nodes", "1", "--nemesis", "none")
     harness(*run, "--time-limit", "4", *SMALL, "20", "--nemesis", "kill", "--bug", "early-ack")
     failed = str(next(Path("later").glob("*-kill/2*")))
     harness("shrink", failed, "--out", "later")
@@ -201,13 +339,49 @@ def make_later() -> None:
     harness("suite", "--target", "raft", "--runtime", "sim", "--budget", "30s", "--out", "explored")
 
 
+def has_rare_steps(run: Path) -> bool:
+    """Whether the fault ``crash`` has crashed a server at an action, and before the first call."""
+    words = " ".join(fault.took_effect.words for fault in load_run(run).faults)
+    return "compact()" in words and "before any call" in words
+
+
+def make_real() -> None:
+    """Makes samples of faults that record their steps, of services, and of a search of crashes."""
+    for name, text in USER_FILES.items():
+        Path(name).write_text(text.lstrip())
+    run = ("run", "--out", "real", "--rate", "10", "--concurrency", "2", "--time-limit", "8")
+    embedded = (*run, "--embedded", "database.py")
+    for seed in range(1, 30):
+        harness(*embedded, "--nemesis", "crash", "--seed", str(seed), "--time-limit", "20")
+        if has_rare_steps(Path("real/latest")):
+            break
+        shutil.rmtree("real")
+    else:
+        raise RuntimeError("No run crashed the server both at an action and before its first call.")
+    for nemesis in ("crash:function", "pause:threads"):
+        harness(*embedded, "--nemesis", nemesis, "--seed", "5")
+    Path("harness.toml").write_text(SERVICES)
+    harness(*run, "--workload", "set", "--nemesis", "calls", "--seed", "5", "--time-limit", "12")
+    Path("harness.toml").unlink()
+    harness("suite", "search.toml", "--out", "search")
+    for name in ("start-server.sh", "client-log.txt"):  # They are for people, and name local paths.
+        for path in Path().rglob(name):
+            path.unlink()
+
+
 def make(archive: Path) -> None:
     """Makes the samples in the working folder, and packs them."""
+    # In the background of a shell, the commands would inherit an ignored SIGINT.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     names = ["harness.toml", "history.jsonl", "runs", "suite", "expected.json"]
     if find_spec("harness.runs.vm"):
         make_later()
         Path("later.json").write_text(json.dumps(plain(describe_later())))
         names += ["later", "explored/results.sqlite", "tickets.py", "later.json"]
+    if find_spec("harness.core.crash_findings"):
+        make_real()
+        Path("real.json").write_text(json.dumps(plain(describe_real())))
+        names += ["real", "search", "real.json", *USER_FILES]
     short, long = ("--time-limit", "4"), ("--time-limit", "300")
     harness("run", *SMALL, "20", *short, "--nemesis", "partition")
     harness("run", *SMALL, "20", *short, "--nemesis", "kill", "--bug", "early-ack")

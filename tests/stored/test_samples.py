@@ -6,6 +6,7 @@ It must read the same values from the data as the version that stored it.
 from __future__ import annotations
 
 import json
+import sqlite3
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
@@ -17,19 +18,32 @@ from typing import Any
 import pytest
 
 from harness.core.causes import UNREPLICATED
+from harness.core.crash_findings import DATA_FILE
+from harness.core.plan import Plan
 from harness.core.stored_formats import STORED
 from harness.core.verdict import ExitCode
+from harness.runs.plan import plugins
+from harness.runs.plan.prepare import plan_of
 from harness.store import digest, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary
 from harness.suites.novelty import Novelty, Tested
-from tests.cli.commands import harness, last_json
-from tests.stored.make import describe, describe_later, plain
+from tests.cli.commands import harness, last_json, need
+from tests.stored.make import describe, describe_later, describe_real, has_rare_steps, plain
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
+WITH_REAL_NODES = [
+    path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8", "2a847398"))
+]
 WITH_LATER_FORMATS = [
     path for path in ARCHIVES if not path.name.startswith(("1b79867", "2b3c89e8"))
 ]
+LACKED_FORMATS = {
+    "2a847398.tar.xz": {"crash.json"},  # This release did not have the format.
+    "ebad24c6.tar.xz": {"vm.json"},  # It is the same as in the release before.
+}
+WITH_STEPS = ("register-crash", "register-crash-function", "register-pause-threads", "set-calls")
+"""The names of the runs whose faults record their steps, so that a replay can repeat them."""
 MADE_BY_READERS = {"warnings"}
 """Fields with texts that are created when a file is read. Versions may have different texts."""
 
@@ -70,6 +84,13 @@ def differences(then: Any, now: Any, where: str = "") -> Iterator[str]:
                 yield f"{where}: {then!r} became {now!r}"
 
 
+def drop_new_checks(then: dict[str, Any], now: dict[str, Any]) -> None:
+    """A later version may run more checks. Removes their results from ``now``."""
+    for path, checked in now["checked"].items():
+        known = then["checked"][path]["checkers"]
+        checked["checkers"] = {name: checked["checkers"][name] for name in known}
+
+
 def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(samples)
     then = json.loads(Path("expected.json").read_text())
@@ -77,29 +98,120 @@ def test_every_value_is_read(samples: Path, monkeypatch: pytest.MonkeyPatch) -> 
         if not Path(run, "verdict.json").exists():
             del record["ending"]["sentence"]  # The reader makes it.
     now = describe()
-    for path, checked in now["checked"].items():
-        # A later version may run more checks.
-        known = then["checked"][path]["checkers"]
-        checked["checkers"] = {name: checked["checkers"][name] for name in known}
+    drop_new_checks(then, now)
     assert list(differences(then, now)) == []
 
 
-@pytest.mark.parametrize("samples", WITH_LATER_FORMATS, indirect=True, ids=lambda path: path.name)
-def test_every_value_of_later_formats_is_read(samples, monkeypatch):
+@pytest.mark.parametrize(
+    ("samples", "lacked"),
+    [
+        pytest.param(path, LACKED_FORMATS.get(path.name, set()), id=path.name)
+        for path in WITH_LATER_FORMATS
+    ],
+    indirect=["samples"],
+)
+def test_every_value_of_later_formats_is_read(samples, lacked, monkeypatch):
     monkeypatch.chdir(samples)
-    # Only nodes on other machines have clock readings. No release has crash.json yet.
+    # Only nodes on other machines have clock readings.
     assert STORED.keys() - {path.name for path in samples.rglob("*")} == {
         "clock-readings.jsonl",
-        "crash.json",
+        *lacked,
     }
     then = json.loads(Path("later.json").read_text())
-    assert all(then.values()) and all(then["statements"].values())
+    empty = {name for name, values in then.items() if not values}
+    assert empty == ({"recipes"} if "vm.json" in lacked else set())
+    assert all(then["statements"].values())
     assert list(differences(then, describe_later())) == []
     (repeats,) = Path("suite").glob("*/2*/repeats.json")
     assert load_run(repeats.parent).repeats.counts == {"suite": (1, 1)}
     for run in then["records"]:
         done = harness("report", run, cwd=samples)
         assert (done.returncode, done.stderr) == (0, "")
+
+
+with_real_nodes = pytest.mark.parametrize(
+    "samples", WITH_REAL_NODES, indirect=True, ids=lambda path: path.name
+)
+
+
+@with_real_nodes
+def test_every_value_of_runs_on_real_nodes_is_read(
+    samples: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(samples)
+    then = json.loads(Path("real.json").read_text())
+    now = describe_real()
+    drop_new_checks(then, now)
+    assert list(differences(then, now)) == []
+    for run in then["records"]:
+        done = harness("report", run, cwd=samples)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert 'id="' in Path(run, "report.html").read_text(), "This is only the plain page."
+
+
+@with_real_nodes
+def test_the_samples_have_the_formats_of_real_nodes(samples: Path) -> None:
+    then = json.loads((samples / "real.json").read_text())
+    (plan,) = samples.glob("real/set-calls/*/plan.json")
+    assert json.loads(plan.read_text())["version"] >= 2
+    assert any(log["received_ns"] for logs in then["logs"].values() for log in logs.values())
+    assert has_rare_steps(*samples.glob("real/register-crash/*"))
+    assert all(then["visits"])
+    findings = [run for run, record in then["records"].items() if record["crash"]]
+    assert any("/findings/" in run for run in findings)
+    assert all((samples / run / DATA_FILE).is_file() for run in findings)
+    with closing(sqlite3.connect(samples / "search" / "results.sqlite")) as db:
+        assert db.execute("pragma user_version").fetchone()[0] >= 4
+        assert db.execute("select * from further_findings").fetchall()
+
+
+def recorded_steps(samples: Path, run: Path) -> dict[str, Any]:
+    """The steps of each fault of a run, as the version that stored them has read them."""
+    records = json.loads((samples / "real.json").read_text())["records"]
+    faults = records[str(run.relative_to(samples))]["faults"]
+    return {fault["id"]: fault["bit"]["figures"]["steps"] for fault in faults}
+
+
+def planned_steps(plan: Plan) -> dict[str, Any]:
+    return {step.id: plain(step.fault.params.get("steps", ())) for step in plan.schedule}
+
+
+@with_real_nodes
+@pytest.mark.parametrize("name", WITH_STEPS)
+def test_the_recorded_steps_become_faults_again(samples: Path, name: str) -> None:
+    (run,) = samples.glob(f"real/{name}/*")
+    recorded = recorded_steps(samples, run)
+    plan = plan_of(load_run(run))
+    assert any(recorded.values())
+    assert planned_steps(plan) == recorded
+    for step in plan.schedule:
+        plugins.nemesis(step.fault.kind).fault(step.fault)  # Unreadable steps raise an error.
+
+
+@pytest.mark.soak
+@pytest.mark.netns
+@with_real_nodes
+@pytest.mark.parametrize("name", WITH_STEPS)
+def test_the_recorded_steps_are_replayed(samples: Path, name: str) -> None:
+    """Which points a replay reaches depends on timing, and on the machine's libraries."""
+    need("netns")
+    (run,) = samples.glob(f"real/{name}/*")
+    done = harness("replay", "--json", str(run), cwd=samples)
+    assert done.returncode in (ExitCode.VALID, ExitCode.INADEQUATE), done.stdout + done.stderr
+    now = load_run(samples / last_json(done)["run"])
+    assert now.plan is not None
+    assert planned_steps(now.plan) == recorded_steps(samples, run)
+    assert now.faults and [fault.error for fault in now.faults if fault.error] == []
+
+
+@pytest.mark.netns
+@with_real_nodes
+def test_the_files_of_a_crash_fail_again(samples: Path) -> None:
+    need("netns")
+    (crash,) = samples.glob("search/*/2*/crash.json")
+    done = harness("replay", "--json", str(crash.parent), cwd=samples)
+    assert done.returncode == ExitCode.VIOLATION, done.stdout + done.stderr
+    assert last_json(done)["same"]
 
 
 def test_the_stored_digest_fits_until_a_file_changes(samples: Path) -> None:

@@ -1,4 +1,4 @@
-"""Tests that all public names of version 0.1.0 exist, as docs/compatibility.md promises."""
+"""Tests that the public names of earlier releases exist, as docs/compatibility.md promises."""
 
 from __future__ import annotations
 
@@ -10,17 +10,28 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 
-NAMES = dict(
-    line.split(": ")
-    for line in (ROOT / "tests" / "stored" / "public-names.txt").read_text().splitlines()
-)
-"""The public names of each module in version 0.1.0."""
+LISTS = sorted((ROOT / "tests" / "stored").glob("public-names-*.txt"))
+"""The public names of a release. Each line has a module, a colon, and the module's names."""
 
 
-@pytest.mark.parametrize("module", NAMES)
-def test_every_public_name_can_be_imported(module: str) -> None:
-    missing = [it for it in NAMES[module].split() if not hasattr(import_module(module), it)]
-    assert missing == []
+@pytest.mark.parametrize("path", LISTS, ids=lambda path: path.stem)
+def test_every_public_name_can_be_imported(path: Path) -> None:
+    modules = dict(line.split(": ") for line in path.read_text().splitlines())
+    missing = [
+        f"{module}.{name}"
+        for module, names in modules.items()
+        for name in names.split()
+        if not hasattr(import_module(module), name)
+    ]
+    assert modules and missing == []
+
+
+def test_each_release_has_samples_and_the_last_has_its_public_names() -> None:
+    text = (ROOT / "docs" / "compatibility.md").read_text()
+    commits = dict(re.findall(r"(?m)^\| (\d+\.\d+\.\d+) \| (\w+) \|$", text))
+    archives = {path.name for path in (ROOT / "tests" / "stored").glob("*.tar.xz")}
+    assert archives == {f"{commit}.tar.xz" for commit in commits.values()}
+    assert f"public-names-{list(commits)[-1]}.txt" in [path.name for path in LISTS]
 
 
 def test_docs_and_templates_import_only_public_modules() -> None:
