@@ -27,15 +27,14 @@ from harness.runs.search.swarm import TRANSACTIONS, swarm
 from harness.runs.series.lessons import Lessons
 from harness.runs.series.themes import (
     BACKGROUND_RATE,
-    FIRST_HOLDS,
-    HOLDS,
     LEVEL_TURNS,
     LOSSES,
     QUIET,
     READS,
-    SEARCHES,
     SERVICE_THEMES,
+    SIMPLE_STATES_SHARE,
     STATES,
+    STATES_SHARE,
     THEMES,
     Theme,
 )
@@ -106,9 +105,11 @@ class Explorer:
         return self._lessons.learn(run, self.first.spec)
 
     def _specs(self) -> Iterator[RunSpec]:
-        """The runs of the themes, with the searches between them."""
-        can, turns, self._large_turns = self._can, Counter[object](), Counter[str]()
-        behind_s = {theme: -theme.seconds * self._scale / 2 for theme in SEARCHES} | {STATES: 0.0}
+        """The runs of the themes, with the searches of crash states between them."""
+        can = self._can
+        turns: Counter[object] = Counter()
+        self._large_turns: Counter[str] = Counter()
+        behind_s = 0.0
         untried = {*can.levels[1:]}  # The searches wait until each isolation level has had a run.
         for spec in self._themed():
             yield spec
@@ -116,20 +117,17 @@ class Explorer:
             if not (can.chooses_faults and can.workloads and 1 in can.sizes):
                 continue
             is_simple = can.sizes == [1] and len(can.levels) == 1
-            shares = {theme: both[is_simple] for theme, both in SEARCHES.items()}
-            shares[STATES] /= 1 + self._lessons.inconclusive_searches
-            if turns[HOLDS] >= FIRST_HOLDS:
-                shares[HOLDS] /= 2
-            for theme, share in shares.items():
-                behind_s[theme] += spec.time_limit_s * share / (1 - sum(shares.values()))
-                factor = 3**self._lessons.thin_searches if theme is STATES else 1
-                is_due = behind_s[theme] > (factor - 1) * theme.seconds * self._scale
-                if is_due and can.workloads and not untried:
-                    length = LENGTHS[turns[theme] % len(LENGTHS)] if theme is STATES else 1
-                    search = self._spec(theme, max(length, factor), can.workloads, turns)
-                    if search and (theme is not STATES or searches_states(search)):
-                        behind_s[theme] -= search.time_limit_s
-                        yield search
+            share = SIMPLE_STATES_SHARE if is_simple else STATES_SHARE
+            share /= 1 + self._lessons.inconclusive_searches
+            behind_s += spec.time_limit_s * share / (1 - share)
+            factor = 3**self._lessons.thin_searches
+            if untried or behind_s <= (factor - 1) * STATES.seconds * self._scale:
+                continue
+            length = max(factor, LENGTHS[turns[STATES] % len(LENGTHS)])
+            search = self._spec(STATES, length, can.workloads, turns)
+            if search and searches_states(search):
+                behind_s -= search.time_limit_s
+                yield search
 
     def _themed(self) -> Iterator[RunSpec]:
         turns: Counter[object] = Counter()

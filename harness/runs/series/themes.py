@@ -59,14 +59,11 @@ Each level comes early. At read committed, only lists show a conditional write t
 """
 
 STATES = Theme("crash:every", 30, LOSSES, nodes=1)
-HOLDS = Theme("pause:threads", 30, LOSSES, rate=500.0, nodes=1)
-SEARCHES = {STATES: (0.15, 0.4), HOLDS: (0.05, 0.3)}
-"""These visit the fault points of one node, and have a turn whenever they are behind their share.
-
-The first share of the time applies if there are also clusters or isolation levels to test.
-"""
-FIRST_HOLDS = 3
-"""After this number of turns, holds get half their share, because they find fewer bugs."""
+"""It searches the crash states of one node, and has a turn whenever it is behind its share."""
+STATES_SHARE = 0.15
+"""The share of the time that :data:`STATES` gets."""
+SIMPLE_STATES_SHARE = 0.4
+"""Its share if there are no clusters or further isolation levels to test."""
 
 BACKGROUND_RATE = 1 / 8
 """A factor for the rates if the system works in the background. Each call then starts jobs."""
@@ -106,11 +103,11 @@ THEMES = (
     Theme("late:leader", 30, READS),
     Theme("disk:full", 15, LOSSES, "brutal"),
     Theme("awkward-clients", 15, LOSSES, "brutal"),
+    Theme("pause:threads", 30, LOSSES, rate=500.0),
     Theme("crash:every", 25, LOSSES, rate=300.0),
     Theme("awkward-clients:stop-reading,snapshot", 25, WATCHES, "brutal", 500.0, 1, is_large=True),
     Theme("crash:kill", 25, LOSSES, rate=300.0, is_large=True),
     Theme("partition,clock", 20, READS),
-    Theme("pause:threads", 20, LOSSES, rate=500.0),
     Theme("restart,snapshot,action", 15),
     Theme("membership,kill,snapshot", 20, is_large=True),
     Theme("disk:io-error", 10, LOSSES, "brutal", nodes=1),

@@ -16,6 +16,7 @@ from harness.runs.plan.options import spec_from
 from harness.runs.search.repertoire import Repertoire
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
+from harness.runs.series.themes import STATES
 from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suites.campaign import RunSummary
 
@@ -136,7 +137,7 @@ def test_some_runs_have_large_data_and_as_much_time_for_faults(client):
 
 
 @pytest.mark.parametrize(
-    ("methods", "first"), [("", ["set", "job-queue"]), ("delete", ["register", "set", "job-queue"])]
+    ("methods", "first"), [("", ["set", "job-queue"]), ("delete", ["register", "job-queue", "set"])]
 )
 def test_the_workloads_take_turns_at_large_data_and_deletes_come_first(client, methods, first):
     specs = chosen(server="sh", client=client(f"read write add enqueue dequeue {methods}"))
@@ -146,8 +147,9 @@ def test_the_workloads_take_turns_at_large_data_and_deletes_come_first(client, m
 def test_searches_that_are_too_short_become_longer_and_rarer(client):
     def searches_s(code, states):
         explorer, times = Explorer(spec_from({"server": "sh", "client": client()}), 600), []
-        for made in islice(explorer.combinations(), 16):
-            is_search = searches_states(made.spec)
+        for made in islice(explorer.combinations(), 22):
+            # The ordinary theme of crash:every has another rate.
+            is_search = searches_states(made.spec) and made.spec.rate == STATES.rate
             times += [made.spec.time_limit_s] if is_search else []
             ending, points = code if is_search else ExitCode.VALID, {CRASH_POINT: {"a": states}}
             explorer.counts(RunSummary(made.spec, "", ending, "", points=points))
