@@ -185,7 +185,7 @@ class NodeTracer:
 
 
 def _start_tracer() -> Helper:
-    return Helper("clock.tracer", _TASK, ())
+    return Helper("tracer", _TASK, ())
 
 
 def _check_kernel() -> None:

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from harness.agent import ptrace
-from harness.agent.clock.tracer import Tracer
 from harness.agent.helper import Timers
 from harness.agent.servers import processes
 from harness.agent.threads.programs import Program
 from harness.agent.tools import ToolFailed
+from harness.agent.tracer import Tracer
 from tests.conftest import unavailable
 from tests.unit.agent.traced_server import HOUR, Server, eventually
 
