@@ -26,10 +26,10 @@ from harness.core.plan import RunSpec
 from harness.core.processors import cores
 from harness.core.verdict import ExitCode
 from harness.runs.plan.prepare import prepare
-from harness.runs.search.guided import GuidedSearch
-from harness.runs.search.swarm import swarm
+from harness.runs.series.guided import GuidedSearch
 from harness.runs.series.job import Job
 from harness.runs.series.seeded_bugs import MIXES
+from harness.runs.series.swarm import swarm
 
 METHODS = ("swarm", "guided", "blind")
 """``blind`` is the guided search without any states. It shows how much the states help."""

@@ -21,8 +21,8 @@ from harness.core.run import RunRecord
 from harness.runs.execute import run_quietly
 from harness.runs.explain.inquiry import MOMENTS, Inquiry, store
 from harness.runs.plan.prepare import prepare
-from harness.runs.search.shrink import first_violation
 from harness.runs.series.seeded_bugs import MIXES, cells
+from harness.runs.shrink.shrink import first_violation
 from harness.target.bugs import BUGS
 from seeded.known_triggers import NO_FAULT, TRIGGERS, Case
 

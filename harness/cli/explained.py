@@ -13,7 +13,7 @@ def explained(record: RunRecord) -> RunRecord:
     """
     if record.ending.exit_code is not ExitCode.VIOLATION:
         return record
-    from harness.runs.search.needed_faults import (
+    from harness.runs.shrink.needed_faults import (
         with_needed_faults,  # most runs start sooner without it
     )
 

@@ -28,7 +28,7 @@ from harness.runs.execute import run_blocking
 from harness.runs.plan.config import SYSTEMS
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
-from harness.runs.search.shrink import first_violation
+from harness.runs.shrink.shrink import first_violation
 
 Check: TypeAlias = Callable[[Result], object]
 

@@ -25,7 +25,7 @@ from harness.reports.steps import proof_of
 from harness.reports.words import path_words
 from harness.runs.execute import completed, run_blocking
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.search.shrink import SearchEnded
+from harness.runs.shrink.shrink import SearchEnded
 from harness.store.run import RunFolder
 
 Fails: TypeAlias = Callable[[Scenario], bool]

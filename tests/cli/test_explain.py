@@ -25,7 +25,7 @@ from harness.runs.explain import continuations, inquiry
 from harness.runs.explain.continuations import Continuations
 from harness.runs.explain.inquiry import Inquiry
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
-from harness.runs.search.shrink import SearchEnded, Signature
+from harness.runs.shrink.shrink import SearchEnded, Signature
 from harness.store import load_run
 from tests.cli.commands import harness, last_json, start, until
 from tests.marks import in_soak

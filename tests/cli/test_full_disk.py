@@ -26,8 +26,8 @@ from harness.core.verdict import Anomaly, CheckResult, ExitCode, Verdict
 from harness.engine import Recording
 from harness.histories.jsonl import HistoryWriter
 from harness.runs.judge.full_disk import keep_sound
-from harness.runs.search import shrink
 from harness.runs.series import job, suite_log
+from harness.runs.shrink import shrink
 from harness.store import RunFolder, load_run
 from harness.store.results import Results
 from harness.suites.campaign import Combination, RunSummary

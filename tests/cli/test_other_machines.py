@@ -27,7 +27,7 @@ from harness.runs.plan.config import with_file
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.system import System
-from harness.runs.search.swarm import swarm
+from harness.runs.series.swarm import swarm
 from tests.cli import commands
 
 pytestmark = pytest.mark.slow

@@ -18,8 +18,8 @@ from harness.engine.style import Style
 from harness.runs.execute import run_quietly
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
-from harness.runs.search import shrink as search
-from harness.runs.search.smallest import Smallest
+from harness.runs.shrink import shrink as search
+from harness.runs.shrink.smallest import Smallest
 from harness.store import digest, load_run
 
 pytestmark = pytest.mark.slow

@@ -17,8 +17,8 @@ from harness.runs.plan.branches import branches_of
 from harness.runs.plan.prepare import prepare
 from harness.runs.plan.schedule import make_nemeses, make_schedule
 from harness.runs.plan.system import System
-from harness.runs.search.coverage import coverage
-from harness.runs.search.guided import GuidedSearch
+from harness.runs.series.coverage import coverage
+from harness.runs.series.guided import GuidedSearch
 from harness.suites.campaign import Coverage, RunSummary
 from tests.cli.commands import harness, last_json
 

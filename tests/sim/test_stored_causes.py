@@ -19,7 +19,7 @@ from harness.core import causes, extras, findings
 from harness.core.protocols import Limits
 from harness.core.verdict import Anomaly, Verdict
 from harness.runs.judge.cause import with_cause
-from harness.runs.search.coverage import coverage
+from harness.runs.series.coverage import coverage
 from harness.store import load_evidence, load_run
 from tests.marks import in_soak
 from tests.unit.check.raft.diagnoses import run_of, traces

@@ -14,10 +14,10 @@ from harness.core.verdict import Verdict
 from harness.hypothesis import Schedule, execute, operations, scenarios, simulate
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare, prepare_again
-from harness.runs.search.needed_faults import with_needed_faults
-from harness.runs.search.shrink import Trials, first_failure, signature_of
-from harness.runs.search.shrinking import shrink
 from harness.runs.series.job import found_by
+from harness.runs.shrink.needed_faults import with_needed_faults
+from harness.runs.shrink.shrink import Trials, first_failure, signature_of
+from harness.runs.shrink.shrinking import shrink
 
 pytestmark = pytest.mark.slow
 

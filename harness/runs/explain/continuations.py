@@ -41,7 +41,7 @@ from harness.engine.variation import generators, vary
 from harness.runs.execute import run_quietly
 from harness.runs.explain.forks import SavedFolder, fork, in_workers
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.search.shrink import SearchEnded, Signature
+from harness.runs.shrink.shrink import SearchEnded, Signature
 from harness.runtime.sim import SimCluster
 from harness.runtime.sim.random_stream import BITS
 

@@ -27,7 +27,7 @@ from harness.runs.explain.vm_continuations import VmContinuations
 from harness.runs.judge.cause import with_cause
 from harness.runs.permission import confirm_run
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.search.shrink import SearchEnded, Signature, signature_of
+from harness.runs.shrink.shrink import SearchEnded, Signature, signature_of
 from harness.runs.vm.messages import TICK_NS
 from harness.runs.vm.recipe import Repetition
 from harness.runs.vm.replay import repetition

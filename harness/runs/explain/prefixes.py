@@ -14,7 +14,7 @@ from harness.core.units import SECOND
 from harness.runs.execute import completed, run_quietly
 from harness.runs.explain.continuations import result_of
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.search.shrink import SearchEnded, Signature
+from harness.runs.shrink.shrink import SearchEnded, Signature
 
 MARGIN_NS = 3 * SECOND
 """How long the load continues after the original violation and the last fault."""

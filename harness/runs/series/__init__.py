@@ -1,1 +1,1 @@
-"""Makes many runs: suites, bisections, and the runs of seeded and known bugs."""
+"""Makes many runs: swarms, suites, bisections, and the runs of seeded and known bugs."""

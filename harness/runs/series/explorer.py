@@ -22,9 +22,9 @@ from harness.runs.plan.all_faults import can_damage, suits_services
 from harness.runs.plan.prepare import prepare, with_nemeses
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.workload import filling_share
-from harness.runs.search.repertoire import WEIGHTS, Repertoire, unless_given
-from harness.runs.search.swarm import TRANSACTIONS, swarm
 from harness.runs.series.lessons import Lessons
+from harness.runs.series.repertoire import WEIGHTS, Repertoire, unless_given
+from harness.runs.series.swarm import TRANSACTIONS, swarm
 from harness.runs.series.themes import (
     BACKGROUND_RATE,
     LEVEL_TURNS,

@@ -37,8 +37,8 @@ from harness.runs.deadline import Deadline
 from harness.runs.execute import run_once, run_quietly
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.prepare import prepare
-from harness.runs.search.coverage import coverage
-from harness.runs.search.shrink import Trials, first_failure, first_violation, search, violations
+from harness.runs.series.coverage import coverage
+from harness.runs.shrink.shrink import Trials, first_failure, first_violation, search, violations
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
 from harness.store.results import pack

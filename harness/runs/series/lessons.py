@@ -15,7 +15,7 @@ from harness.core.points import CRASH_POINT, searches_states
 from harness.core.verdict import ExitCode
 from harness.runs.crashes.results import FEWEST_STATES
 from harness.runs.plan.system import ClientKind
-from harness.runs.search.repertoire import Repertoire
+from harness.runs.series.repertoire import Repertoire
 from harness.suites.campaign import RunSummary
 
 ENOUGH = 3

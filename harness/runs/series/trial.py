@@ -24,8 +24,8 @@ from harness.core.plan import Plan
 from harness.core.verdict import ExitCode, gravity
 from harness.runs.execute import run_once
 from harness.runs.plan.prepare import prepare_again
-from harness.runs.search.shrink import violations
 from harness.runs.series import git
+from harness.runs.shrink.shrink import violations
 from harness.runtime.docker.compose import NOT_BUILT
 from harness.store import load_run
 from harness.store.codec import parse, to_json

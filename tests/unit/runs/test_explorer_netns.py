@@ -13,9 +13,9 @@ from harness.core.outcome import RunOutcome
 from harness.core.points import CRASH_POINT, searches_states
 from harness.core.verdict import ExitCode
 from harness.runs.plan.options import spec_from
-from harness.runs.search.repertoire import Repertoire
 from harness.runs.series.explorer import Explorer
 from harness.runs.series.job import SuiteJob
+from harness.runs.series.repertoire import Repertoire
 from harness.runs.series.themes import STATES
 from harness.sql.variety import GROUPS, OF_FORMS
 from harness.suites.campaign import RunSummary

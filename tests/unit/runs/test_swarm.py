@@ -8,8 +8,8 @@ import pytest
 
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.system import System
-from harness.runs.search.guided import GuidedSearch
-from harness.runs.search.swarm import swarm, with_enough_nodes
+from harness.runs.series.guided import GuidedSearch
+from harness.runs.series.swarm import swarm, with_enough_nodes
 
 
 class Client:

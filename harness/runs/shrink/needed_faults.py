@@ -18,7 +18,7 @@ from harness.core.faults import Effect, FaultRecord, FaultSpec, FaultStep
 from harness.core.run import RunRecord
 from harness.core.units import MILLISECOND, SECOND
 from harness.nemesis.selectors import leader_first
-from harness.runs.search.shrink import SearchEnded, Trials, first_failure, first_violation
+from harness.runs.shrink.shrink import SearchEnded, Trials, first_failure, first_violation
 from harness.store.run import save_judgement
 
 LIMIT_S = 5.0

@@ -21,7 +21,7 @@ from harness.engine.scripts import script_of
 from harness.reports.words import counted
 from harness.runs.execute import run_quietly
 from harness.runs.plan.prepare import plan_of, prepare_again
-from harness.runs.search.shrinking import Failure, shrink
+from harness.runs.shrink.shrinking import Failure, shrink
 from harness.store.rehearsal import load_rehearsal
 
 TRIALS = 3
@@ -117,7 +117,7 @@ class Trials:
     def __call__(self, plan: Plan) -> Failure | None:
         """Runs a plan until it fails. Returns the failure, or None if it passed with all seeds.
 
-        See :data:`harness.runs.search.shrinking.Trial`.
+        See :data:`harness.runs.shrink.shrinking.Trial`.
 
         Raises:
             SearchEnded: no more runs are allowed.

@@ -22,8 +22,8 @@ from harness.reports.words import counted
 from harness.runs.plan import plugins
 from harness.runs.plan.branches import Branch, before, last_branch_ms
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.search.repertoire import unless_given
-from harness.runs.search.swarm import fitting_sizes, swarm, with_enough_nodes
+from harness.runs.series.repertoire import unless_given
+from harness.runs.series.swarm import fitting_sizes, swarm, with_enough_nodes
 from harness.suites.campaign import RunSummary, State
 
 FIRST_RUNS = 8

@@ -17,7 +17,7 @@ from harness.core.transactions import TRANSACTION_MODELS
 from harness.runs.plan.all_faults import suits_services
 from harness.runs.plan.schedule import can_plan
 from harness.runs.plan.system import ClientKind, System
-from harness.runs.search.repertoire import (
+from harness.runs.series.repertoire import (
     SIZES,
     STRICTER,
     fits_client,

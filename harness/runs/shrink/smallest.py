@@ -16,7 +16,7 @@ from harness.core.run import RunRecord
 from harness.reports import steps
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.plugins import variant_of
-from harness.runs.search.shrinking import Failure
+from harness.runs.shrink.shrinking import Failure
 from harness.store import load_run
 from harness.store.run import RunFolder
 

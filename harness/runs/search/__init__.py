@@ -1,1 +1,0 @@
-"""Searches for a run that fails, and for a smaller run that fails in the same way."""

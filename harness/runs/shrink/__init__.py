@@ -1,0 +1,1 @@
+"""Searches for a smaller run that fails in the same way."""
