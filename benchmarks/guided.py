@@ -31,8 +31,7 @@ from harness.runs.series.job import Job
 from harness.runs.series.seeded_bugs import MIXES
 from harness.runs.series.swarm import swarm
 
-METHODS = ("swarm", "guided", "blind")
-"""``blind`` is the guided search without any states. It shows how much the states help."""
+METHODS = ("swarm", "guided")
 SEEDS_APART = 100_000
 
 
@@ -49,9 +48,9 @@ def search(subject: str, method: str, seed: int, budget_s: float) -> float:
         specs = (swarm(replace(spec, seed=it), first.system) for it in count(seed))
     began = time.process_time()
     with TemporaryDirectory(prefix="harness-") as scratch:
-        job = Job(Path(scratch), states=method == "guided")
+        job = Job(Path(scratch))
         for one in filter(None, specs):
-            guided.learn(run := job(one))
+            run = job(one)
             if run.interrupted:
                 raise KeyboardInterrupt
             if (took_s := time.process_time() - began) > budget_s:

@@ -234,7 +234,7 @@ class RunSpec:
         (),
         "--branch",
         "MILLISECONDS:SEED[:NEMESIS]. After MILLISECONDS of load, SEED decides the faults. "
-        "NEMESIS, a name from --nemesis, is left out until then. --guided varies runs this way.",
+        "NEMESIS, a name from --nemesis, is left out until then. --guided uses this option.",
     )
     nodes: int = _field(
         5,

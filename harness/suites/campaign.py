@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
-from typing import TypeAlias
 
 from harness.core.plan import RunSpec
 from harness.core.verdict import ExitCode
@@ -16,22 +15,6 @@ from harness.suites.novelty import Novelty, Origin, Tested
 
 Z95 = 1.959963984540054
 """The 97.5th percentile of the standard normal distribution, for two-sided 95 % intervals."""
-
-State: TypeAlias = tuple[str | int, ...]
-"""A state of a cluster. Its first item is the group of states to which it belongs."""
-
-
-@dataclass(frozen=True, slots=True)
-class Coverage:
-    """The states that a run reached.
-
-    Attributes:
-        states: for each state, when the run reached it, in milliseconds since the load began.
-        work: an estimate of the run's processor time, without a unit.
-    """
-
-    states: Mapping[State, Sequence[int]]
-    work: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +46,6 @@ class RunSummary:
             repeated. Empty if the run was not repeated.
         packed: the packed folder of the run (:func:`harness.store.results.pack`). Empty if it is
             not needed.
-        coverage: the states that the run reached. Only guided search determines them.
         faults: the nemesis of each fault that took effect.
         operations: the number of successful operations.
         only_read: whether all of them were reads. Only suites determine it.
@@ -96,7 +78,6 @@ class RunSummary:
     shape: str = ""
     before: str = ""
     packed: bytes = b""
-    coverage: Coverage | None = None
     faults: tuple[str, ...] = field(default=(), kw_only=True)
     operations: int = field(default=0, kw_only=True)
     only_read: bool = field(default=False, kw_only=True)

@@ -19,7 +19,6 @@ from harness.core import causes, extras, findings
 from harness.core.protocols import Limits
 from harness.core.verdict import Anomaly, Verdict
 from harness.runs.judge.cause import with_cause
-from harness.runs.series.coverage import coverage
 from harness.store import load_evidence, load_run
 from tests.marks import in_soak
 from tests.unit.check.raft.diagnoses import run_of, traces
@@ -98,5 +97,4 @@ def test_no_wrong_field_raises_an_error(tries: int, broken: Path, tmp_path: Path
             del line[name]
         record = run_of(tmp_path, lines)
         INVARIANTS[0].check(replace(evidence, traces=record.traces), Limits())
-        coverage(record)
         likely_cause(record, Anomaly(rng.choice(KINDS), "", at_ns=good[-1]["t"], nodes=("n1",)))

@@ -37,7 +37,6 @@ from harness.runs.deadline import Deadline
 from harness.runs.execute import run_once, run_quietly
 from harness.runs.judge.cause import with_cause
 from harness.runs.plan.prepare import prepare
-from harness.runs.series.coverage import coverage
 from harness.runs.shrink.shrink import Trials, first_failure, first_violation, search, violations
 from harness.store import load_run
 from harness.store.full_disk import reporting_full_disk
@@ -136,7 +135,6 @@ class Job:
         folder: holds the folders of the runs. A killed process may leave some there.
         until: the end of the budget, in seconds since the epoch.
         yes: allows faults on other machines.
-        states: whether the summary has the states that the run reached, for a guided search.
         parent: see :class:`Deadline`.
         visits: those of earlier runs to fault points, by :func:`scope_of`. The caller updates them.
     """
@@ -144,7 +142,6 @@ class Job:
     folder: Path
     until: float = float("inf")
     yes: bool = field(default=False, kw_only=True)
-    states: bool = field(default=False, kw_only=True)
     parent: Connection | None = field(default=None, kw_only=True)
     visits: Mapping[object, Mapping[str, int]] = field(default_factory=dict, kw_only=True)
 
@@ -180,7 +177,6 @@ class Job:
             tried = replace(tried, interrupted=tried.interrupted and not deadline.is_over())
             if tried.exit_code in (ExitCode.INTERRUPTED, ExitCode.INADEQUATE, ExitCode.UNKNOWN):
                 return replace(tried, cut=deadline.phase)
-        tried = replace(tried, coverage=coverage(record)) if self.states else tried
         return self.complete(record, tried)
 
     def make(self, run: PreparedRun, out: Path, deadline: Deadline) -> RunRecord:

@@ -73,7 +73,7 @@ class Many:
         if run.is_lost:
             return False
         self.strategy.learn(run)
-        self.runs.append(replace(run, coverage=None, output=""))  # to save memory
+        self.runs.append(replace(run, output=""))  # to save memory
         if run.folder:
             record = load_run(run.folder)
             self.kept[run.spec] = replace(record, results=described(record.results))
@@ -90,9 +90,9 @@ class Many:
                     reporting_full_disk(temporary),
                     TemporaryDirectory(prefix="harness-") as scratch,
                 ):
-                    run_series(self, on_all_cores(Job(Path(scratch), states=self.guided), jobs))
+                    run_series(self, on_all_cores(Job(Path(scratch)), jobs))
             else:
-                job = KeptJob(out, yes=spec.yes, states=self.guided)
+                job = KeptJob(out, yes=spec.yes)
                 jobs = jobs or (cores() if first.plan.runtime == VM else 0)
                 run_series(self, on_real_nodes([spec], job, jobs, say, ordered=True))
         finally:
