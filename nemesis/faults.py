@@ -14,6 +14,7 @@ import msgspec
 from harness.core.errors import EnvironmentFailure, HarnessError, LoadOver, UsageError
 from harness.core.faults import NOT_BACK, Effect, EffectSpan, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, HasLeader
+from harness.core.tasks import cancel_all
 
 T = TypeVar("T")
 
@@ -160,9 +161,7 @@ def having(nodes: Iterable[str], *kinds: Effect) -> tuple[EffectSpan, ...]:
 
 async def stop(tasks: Collection[asyncio.Task[None]]) -> None:
     """Cancels tasks and waits until they have ended. Ignores exceptions in :data:`REFUSED`."""
-    for task in tasks:
-        task.cancel()
-    results = await asyncio.gather(*tasks, return_exceptions=True)
+    results = await cancel_all(tasks)
     _raise_bugs(it for it in results if not isinstance(it, asyncio.CancelledError))
 
 

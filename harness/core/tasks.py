@@ -1,9 +1,9 @@
-"""Helpers for asyncio tasks: work that must finish, and the first error of a group."""
+"""Helpers for asyncio tasks: running them together, waiting for them, and ending them."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Collection, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
 
@@ -49,3 +49,29 @@ async def task_group() -> AsyncIterator[asyncio.TaskGroup]:
         while isinstance(cause, BaseExceptionGroup):
             cause = cause.exceptions[0]
         raise cause from group
+
+
+async def together(*work: Coroutine[Any, Any, T]) -> list[T]:
+    """Runs coroutines at the same time and returns their results in order.
+
+    If one fails, the others are cancelled before its exception is raised. :func:`asyncio.gather`
+    would leave them running, so they could create more containers during cleanup.
+    """
+    async with task_group() as group:
+        tasks = [group.create_task(item) for item in work]
+    return [task.result() for task in tasks]
+
+
+async def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> list[object]:
+    """Cancels tasks and waits until they have ended. Returns their results or exceptions."""
+    for task in tasks:
+        task.cancel()
+    return await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def is_set_within(event: asyncio.Event, limit_s: float) -> bool:
+    """Waits for an event for at most ``limit_s``. Returns whether it is set."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(limit_s):
+            await event.wait()
+    return event.is_set()

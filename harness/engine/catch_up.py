@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from harness.core.operations import Call, Completion
-from harness.core.tasks import task_group
+from harness.core.tasks import together
 from harness.core.traits import CatchUp
 
 SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.02, 0.5
@@ -33,6 +33,4 @@ async def catch_up(
             if not advanced:
                 await asyncio.sleep(min(SHORTEST_PAUSE_S + now() - progress_at, LONGEST_PAUSE_S))
 
-    async with task_group() as group:
-        for node in nodes:
-            group.create_task(at(node))
+    await together(*map(at, nodes))

@@ -20,7 +20,7 @@ from harness.core.errors import EnvironmentFailure, HarnessError, NodeFailure
 from harness.core.operations import FIRST_FINAL, Call, Completion, is_answer
 from harness.core.services import called_nodes
 from harness.core.steps import only_reads
-from harness.core.tasks import task_group
+from harness.core.tasks import cancel_all, together
 from harness.core.units import SECOND
 from harness.engine.client_evidence import ClientEvidence
 from harness.engine.clients import GRACE_S, MakeClient, perform
@@ -188,9 +188,7 @@ class FreshClients:
             if is_over or not await asking:
                 await waiting
         finally:
-            waiting.cancel()
-            asking.cancel()
-            await asyncio.gather(waiting, asking, return_exceptions=True)
+            await cancel_all([waiting, asking])
 
     async def _ask_during(self, waiting: asyncio.Future[None], limit_s: float) -> bool:
         """Asks until the limit of a wait. Returns whether fresh clients have taken over."""
@@ -228,6 +226,4 @@ async def at_any(
     nodes: Iterable[str], is_served: Callable[[str], Coroutine[Any, Any, bool]]
 ) -> bool:
     """Asks nodes at the same time. Returns whether one of them serves."""
-    async with task_group() as group:
-        answers = [group.create_task(is_served(node)) for node in nodes]
-    return any(answer.result() for answer in answers)
+    return any(await together(*map(is_served, nodes)))

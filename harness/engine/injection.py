@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
@@ -31,7 +30,7 @@ from harness.core.observations import Observations
 from harness.core.plan import RunSpec
 from harness.core.protocols import Fault, FaultContext, HasLeader, Nemesis, Resolved, Target
 from harness.core.reference_counts import NO_NEW_CALLS, NO_WRITES, ReferenceCounts
-from harness.core.tasks import shielded
+from harness.core.tasks import is_set_within, shielded
 from harness.core.traits import NemesisTraits
 from harness.core.units import SECOND
 from harness.core.user_code import returned
@@ -219,10 +218,7 @@ class Injector:
 
     async def _pause(self, seconds: float) -> bool:
         """Sleeps, unless the faults are stopped. Returns whether they are."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._stop.wait()
-        return self._stop.is_set()
+        return await is_set_within(self._stop, seconds)
 
     def _limit_s(self, usual_s: float) -> float:
         """A time limit, extended by the time that a system such as Kubernetes delays a restart."""

@@ -26,7 +26,7 @@ from harness.core.operations import Call, Completion, Outcome
 from harness.core.plan import Plan
 from harness.core.protocols import Client
 from harness.core.sockets import network_of
-from harness.core.tasks import shielded, task_group
+from harness.core.tasks import shielded, together
 from harness.runtime.messages import Messages
 
 _PROGRAM = (
@@ -97,9 +97,7 @@ async def client_processes(
         await asyncio.gather(*(it.end() for it in processes))
 
     try:
-        async with task_group() as group:
-            for place in range(number):
-                group.create_task(start(place))
+        await together(*map(start, range(number)))
         yield client
     finally:
         await shielded(end())

@@ -14,6 +14,7 @@ from collections import defaultdict
 from contextlib import suppress
 
 from harness.core.children import last_lines
+from harness.core.tasks import is_set_within
 from harness.runtime.docker.engine import ContainerSpec
 from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.images import CODE
@@ -101,19 +102,15 @@ class AttachedTransport:
         connection."""
         self._shutdown(socket.SHUT_WR)
         if self._reading:
-            await self._await_end()
+            await is_set_within(self._ended, END_S)
             # A task may still read. It sees the end of the stream before the socket is closed.
             self._shutdown(socket.SHUT_RDWR)
-            await self._await_end()
+            await is_set_within(self._ended, END_S)
         self._socket.close()
 
     def last_lines(self) -> str:
         complete, _, _ = self._output[STDERR].rpartition(b"\n")
         return last_lines(complete.decode(errors="replace"), LAST_LINES)
-
-    async def _await_end(self) -> None:
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._ended.wait(), END_S)
 
     def _shutdown(self, how: int) -> None:
         # The other side may be gone, or this was closed before.

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from typing import Any, ParamSpec, TypeVar
-
-from harness.core.tasks import task_group
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -43,14 +41,3 @@ class Calls:
         # The caller may be gone. Asking for the exception keeps the loop from logging it.
         if not task.cancelled():
             task.exception()
-
-
-async def together(*work: Coroutine[Any, Any, T]) -> list[T]:
-    """Runs coroutines at the same time and returns their results in order.
-
-    If one fails, the others are cancelled before its exception is raised. :func:`asyncio.gather`
-    would leave them running, and they would create more containers during cleanup.
-    """
-    async with task_group() as group:
-        tasks = [group.create_task(item) for item in work]
-    return [task.result() for task in tasks]

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from harness.agent.network import tcp_proxy
 from harness.core.cluster import Place, ServerSpec
 from harness.core.errors import EnvironmentFailure, UsageError
+from harness.core.tasks import together
 from harness.core.traits import TargetTraits
 from harness.runtime import disks
 from harness.runtime.controls import AgentCluster, Processes, Resources, prepare_network
 from harness.runtime.docker import images, subnets
 from harness.runtime.docker.attached import HOMES
-from harness.runtime.docker.calls import together
 from harness.runtime.docker.engine import ContainerSpec, EngineFailure
 from harness.runtime.docker.hostbase import PYTHON
 from harness.runtime.docker.provisioner import Provisioner

@@ -24,10 +24,11 @@ from harness.core.errors import EnvironmentFailure, NodeFailure, UsageError
 from harness.core.node_logs import save_times
 from harness.core.protocols import Containers
 from harness.core.services import HasServices, Service
+from harness.core.tasks import together
 from harness.runtime.client_network import ClientNetwork
 from harness.runtime.controls import BaseCluster, Clocks, Resources, prepare_network
 from harness.runtime.docker import clients
-from harness.runtime.docker.calls import Calls, together
+from harness.runtime.docker.calls import Calls
 from harness.runtime.docker.engine import ContainerStatus, Engine, EngineFailure, NotFound
 from harness.runtime.docker.owner import RESUME
 from harness.runtime.docker.provisioner import Provisioner

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 
 from harness.core.cluster import CLIENTS, Place, ProcessState, ServerSpec
 from harness.core.errors import EnvironmentFailure
+from harness.core.tasks import cancel_all
 from harness.runtime.controls import BaseCluster
 from harness.runtime.maelstrom.programs import Program
 from harness.runtime.maelstrom.router import Router
@@ -145,9 +146,7 @@ class Dispatcher:
             _, unanswered = await asyncio.wait(requests, timeout=BATCH_S)
             return not unanswered
         finally:
-            for task in requests:
-                task.cancel()
-            await asyncio.gather(*requests, return_exceptions=True)
+            await cancel_all(requests)
 
     async def request(self, client: str, node: str, body: Body) -> Body:
         """Sends a client's request and returns the reply.

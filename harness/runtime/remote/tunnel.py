@@ -19,6 +19,7 @@ from typing import Any
 from harness.agent.network.tcp_proxy import Streams
 from harness.core.cluster import CLIENTS, Link
 from harness.core.errors import EnvironmentFailure
+from harness.core.tasks import cancel_all
 from harness.runtime.controls import Network
 from harness.runtime.port_forwarder import PortForwarder
 from harness.runtime.remote.agents import Agents, on_all
@@ -239,9 +240,7 @@ class Tunnel:
                 await self.forwarder.update()
                 yield
         finally:
-            for task in self._running:
-                task.cancel()
-            await asyncio.gather(*self._running, return_exceptions=True)
+            await cancel_all(self._running)
 
     async def dial(self, node: str, port: int, timeout_s: float) -> Streams:
         """See :meth:`~harness.core.cluster.Cluster.dial`."""

@@ -17,6 +17,7 @@ from harness.core.errors import NodeFailure, UsageError
 from harness.core.operations import Call, Completion, Outcome
 from harness.core.protocols import TargetOptions
 from harness.core.services import Service, open_ports
+from harness.core.tasks import cancel_all
 from harness.target.adapters.readiness import await_ready
 
 GRACE_S = 3.0
@@ -106,9 +107,7 @@ class EntrySearch:
         except NodeFailure as failure:
             raise next(iter(self._mistakes.values()), failure) from None
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(tasks)
         return await self._choose()
 
     async def _keep_trying(self, service: Service) -> None:

@@ -22,6 +22,7 @@ from harness.core.children import Child
 from harness.core.errors import UsageError
 from harness.core.operations import Call
 from harness.core.protocols import TargetOptions
+from harness.core.tasks import is_set_within
 from harness.core.user_code import Mistake
 from harness.core.values import thaw
 
@@ -193,9 +194,7 @@ class ProgramProcess:
             # A launcher that exits with 0 may have left the client in the background.
             if self._child.poll() and _is_empty(self._stdout):
                 self.end()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(POLL_S if self.start_s is None else _EXIT_S):
-                    await self._ended.wait()
+            await is_set_within(self._ended, POLL_S if self.start_s is None else _EXIT_S)
         await self._child.stop()
 
     def end(self) -> None:

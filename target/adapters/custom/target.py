@@ -21,7 +21,7 @@ from harness.core.protocols import Client, ExternalContainers, NodeStatus, Targe
 from harness.core.services import Service, called_nodes, open_ports
 from harness.core.settings import Settings
 from harness.core.steps import only_reads
-from harness.core.tasks import task_group
+from harness.core.tasks import together
 from harness.core.transactions import READ, TRANSACTION_MODELS, TXN
 from harness.core.user_code import Mistake, add_user_class, mistake, place_of, with_place
 from harness.core.values import Value, show
@@ -255,9 +255,7 @@ class CustomTarget:
             else:
                 await client.start(timeout_s)
 
-        async with task_group() as group:
-            for node in nodes:
-                group.create_task(connect(node))
+        await together(*map(connect, nodes))
 
     async def release_resources(self, cluster: Cluster) -> None:  # noqa: ARG002
         """Closes the clients that the load has not used, and ends all client programs."""

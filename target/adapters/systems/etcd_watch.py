@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 from base64 import b64decode
-from contextlib import suppress
 from itertools import takewhile
 from typing import Any
 
 from harness.core.operations import Call, Completion, Outcome
+from harness.core.tasks import is_set_within
 from harness.core.values import Value, freeze
 from harness.core.watches import COMPACTED, PROGRESS, REQUEST_PROGRESS, WATCH, WatchEvent
 from harness.target.adapters.http import Broken, HttpClient, NotSent
@@ -93,10 +93,7 @@ class EtcdWatch:
 
     async def _await_news(self, limit_s: float) -> bool:
         self._news.clear()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(limit_s):
-                await self._news.wait()
-        return self._news.is_set()
+        return await is_set_within(self._news, limit_s)
 
     async def _read(self, key: str, after: int, timeout_s: float) -> None:
         request = {"create_request": {"key": base64_text(key), "start_revision": str(after + 1)}}

@@ -7,7 +7,8 @@ import threading
 
 import pytest
 
-from harness.runtime.docker.calls import Calls, together
+from harness.core.tasks import together
+from harness.runtime.docker.calls import Calls
 
 
 def test_the_result_and_the_exception_come_back() -> None:
