@@ -49,6 +49,11 @@ def attribute(kind: int, payload: bytes) -> bytes:
     return _ATTRIBUTE.pack(length, kind) + payload + _padding(length)
 
 
+def uint32(kind: int, value: int) -> bytes:
+    """Encodes an attribute whose payload is a number in the host's byte order."""
+    return attribute(kind, struct.pack("=I", value))
+
+
 def nested(kind: int, *attributes: bytes) -> bytes:
     """Encodes an attribute whose payload is ``attributes``, which are already encoded."""
     return attribute(kind | NESTED, b"".join(attributes))

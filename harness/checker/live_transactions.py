@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.checker.live import MAX_LIMIT_LENGTH, LiveVerdict
+from harness.checker.objects import returned
 from harness.checker.search.limits import LimitReached
 from harness.core.errors import UsageError
 from harness.core.operations import Event, History, Invoke, Operation, operation
@@ -65,7 +66,7 @@ class LiveTransactions:
             return replace(valid, verdict=Verdict.UNKNOWN, limit=str(error)[:MAX_LIMIT_LENGTH])
         # A violation is certain when the last of its transactions has returned.
         certain = [
-            max((it.end or 0, it.index) for it in violation.operations)
+            max(map(returned, violation.operations))
             for violation in analysis.violations
             if self._promise in violation.levels
         ]

@@ -13,6 +13,7 @@ from harness.core.errors import HarnessError
 
 MOST_NODES = 32
 """The most nodes of all ``[services.NAME]`` together."""
+_DIAL_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +112,15 @@ async def open_ports(cluster: Cluster, node: str) -> set[int]:
             found = await cluster.network.listening(node)
             return {port for host, port in found if not ip_address(host).is_loopback}
     return set()
+
+
+async def accepts(cluster: Cluster, node: str, port: int) -> bool:
+    """Whether a client can connect to a port of a node."""
+    with suppress(HarnessError, OSError):
+        _, writer = await cluster.dial(node, port, _DIAL_S)
+        writer.close()
+        return True
+    return False
 
 
 def tested_disks(services: Iterable[Service]) -> tuple[str, ...]:

@@ -13,12 +13,11 @@ from harness.core.cluster import Cluster, SeesConnections
 from harness.core.errors import HarnessError, NodeFailure
 from harness.core.node_logs import lines_since
 from harness.core.protocols import Target
-from harness.core.services import HasServices, called_nodes
+from harness.core.services import HasServices, accepts, called_nodes
 from harness.engine.views import view_of
 
 NOTE_S = 5.0
 """When the user gets a hint. The wait continues, because some servers open their port late."""
-_DIAL_S = 1.0
 
 
 async def await_ready(
@@ -89,7 +88,8 @@ class _Ports:
                 hosts = [host for host, it in found if it == port]
                 if any(it == address or ip_address(it).is_unspecified for it in hosts):
                     continue
-                if await self._accepts(node, port):  # A container may publish it as another port.
+                # A container may publish it as another port.
+                if await accepts(self._cluster, node, port):
                     continue
                 advice = "Check the port in the client, unless the server is still starting."
                 log = lines_since(self._cluster.home(node) / "log.txt", 0)
@@ -102,13 +102,6 @@ class _Ports:
                     f"{_listed(found)}. {advice}"
                 )
         return ""
-
-    async def _accepts(self, node: str, port: int) -> bool:
-        with suppress(HarnessError, OSError):
-            _, writer = await self._cluster.dial(node, port, _DIAL_S)
-            writer.close()
-            return True
-        return False
 
 
 def _listed(addresses: list[tuple[str, int]]) -> str:

@@ -13,7 +13,7 @@ from contextlib import closing
 from pathlib import Path
 
 from harness.agent import linux
-from harness.agent.netlink import CREATE, EXCLUSIVE, Netlink, attribute, nested
+from harness.agent.netlink import CREATE, EXCLUSIVE, Netlink, attribute, nested, uint32
 
 BRIDGE = "br0"
 DEVICE = "eth0"
@@ -67,7 +67,7 @@ class Bridge:
         """
         netns = linux.new_netns()
         port = f"port{number}"
-        peer = _link_header(0) + _name(DEVICE) + _uint32(_IFLA_NET_NS_FD, netns)
+        peer = _link_header(0) + _name(DEVICE) + uint32(_IFLA_NET_NS_FD, netns)
         info = nested(
             _IFLA_LINKINFO,
             attribute(_IFLA_INFO_KIND, b"veth\0"),
@@ -75,7 +75,7 @@ class Bridge:
         )
         with linux.in_netns(netns):
             _disable_ipv6()
-        master = _uint32(_IFLA_MASTER, socket.if_nametoindex(BRIDGE))
+        master = uint32(_IFLA_MASTER, socket.if_nametoindex(BRIDGE))
         body = _link_header(0) + _name(port) + master + info
         self._netlink.request("creating veth devices", _RTM_NEWLINK, CREATE | EXCLUSIVE, body)
         bring_up(self._netlink, port)
@@ -101,10 +101,6 @@ def _link_header(index: int, flags: int = 0, change: int = 0) -> bytes:
 
 def _name(name: str) -> bytes:
     return attribute(_IFLA_IFNAME, name.encode() + b"\0")
-
-
-def _uint32(kind: int, value: int) -> bytes:
-    return attribute(kind, struct.pack("=I", value))
 
 
 def bring_up(netlink: Netlink, device: str) -> None:

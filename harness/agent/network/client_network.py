@@ -18,7 +18,7 @@ from contextlib import suppress
 from ipaddress import ip_address
 
 from harness.agent import linux
-from harness.agent.netlink import APPEND, CREATE, Netlink, attribute, nested
+from harness.agent.netlink import APPEND, CREATE, Netlink, attribute, nested, uint32
 from harness.agent.network import dns
 
 REQUEST = struct.Struct("=iii")
@@ -73,14 +73,14 @@ class ClientNetwork:
 
     def _refuse_everything(self) -> None:
         # Other members of the network must not learn that this namespace has all addresses.
-        setting = nested(_IFLA_INET_CONF, attribute(_ARP_IGNORE, struct.pack("=I", 1)))
+        setting = nested(_IFLA_INET_CONF, uint32(_ARP_IGNORE, 1))
         for index, _ in socket.if_nameindex():
             body = struct.pack("=4xi8x", index)
             body += nested(_IFLA_AF_SPEC, nested(socket.AF_INET, setting))
             self._netlink.request("restricting ARP", _RTM_SETLINK, 0, body)
         # Without any added rule, the kernel would treat the local and the main table as one.
         self._add_rule(socket.AF_INET, 100, _USE_TABLE, _MAIN_TABLE)
-        device = attribute(_DEVICE, struct.pack("=I", socket.if_nametoindex("lo")))
+        device = uint32(_DEVICE, socket.if_nametoindex("lo"))
         source = attribute(_SOURCE, socket.inet_aton("127.0.0.1"))
         self._add_route(_LOCAL_ROUTE, _HOST_SCOPE, b"", device + source)
         try:
@@ -100,7 +100,7 @@ class ClientNetwork:
     ) -> None:
         """Adds a routing rule (ip-rule(8)) for the address ``to``, or for all addresses."""
         body = _ROUTE.pack(family, 8 * len(to), 0, 0, table, 0, 0, action, 0)
-        body += attribute(_PRIORITY, struct.pack("=I", priority))
+        body += uint32(_PRIORITY, priority)
         body += attribute(_DESTINATION, to) if to else b""
         self._netlink.request("adding a routing rule", _RTM_NEWRULE, CREATE, body)
 

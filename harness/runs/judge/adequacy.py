@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import permutations, zip_longest
 
 from harness.analysis.reachability import cut_links
+from harness.checker.anomalies.losses import successful
 from harness.checker.anomalies.results import counted
 from harness.core.aims import EACH, takes_turns
 from harness.core.columns import FOREVER, between, called_within, distinct, having, of_form
@@ -367,7 +368,7 @@ def _figures(record: RunRecord) -> dict[str, int]:
     figures["during_faults"] = len(called_within(operations, proven))
     # A client can find no news without asking a node.
     telling = of_form(operations, lambda it: not (it.call.function.local and it.result == ()))
-    ok = of_form(telling, lambda it: it.outcome is Outcome.OK and it.end is not None)
+    ok = successful(telling)
     figures["ok_during"] = _number_within(ok, proven or [span for _, span in spans])
     answers = of_form(telling, lambda it: is_answer(it.outcome, it.error))
     figures["answered_during"] = _number_within(answers, proven or [span for _, span in spans])

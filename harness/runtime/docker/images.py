@@ -46,7 +46,7 @@ RUN python3 -m compileall -q {CODE} && \
 cd {CODE} && python3 -c "import harness.agent.server, runpy, harness.target.server"
 """
 
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +175,7 @@ def _ensure_base(engine: Engine, base: Base) -> None:
         engine.pull(*SLIM, silence_s=PULL_SILENCE_S, limit_s=PULL_LIMIT_S)
         return
     engines, hosts = engine.info().architecture, platform.machine()
-    if _ARCHITECTURES.get(engines, engines) != _ARCHITECTURES.get(hosts, hosts):
+    if ARCHITECTURES.get(engines, engines) != ARCHITECTURES.get(hosts, hosts):
         raise EngineFailure(f"the engine runs {engines} programs, this host {hosts}")
     repository, _, tag = base.reference.partition(":")
     with tempfile.NamedTemporaryFile(suffix=".tar") as archive:

@@ -29,6 +29,7 @@ from harness.runtime.docker.compose_config import File
 from harness.runtime.docker.data_folders import A_FILE, IN_MEMORY, SHARED, Mount
 from harness.runtime.docker.engine import Engine
 from harness.runtime.docker.hostbase import PATH
+from harness.runtime.docker.images import ARCHITECTURES
 from harness.runtime.exported import features, images
 from harness.runtime.exported.project import Project
 
@@ -41,7 +42,6 @@ _CAPABILITIES = (
     "CHECKPOINT_RESTORE"
 )
 """In the order of linux/capability.h. Docker grants those with a star by default."""
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def export(containers: Containers, names: Sequence[str], cache: Path) -> Project:
@@ -112,7 +112,7 @@ def _images(engine: Engine, file: File, path: str, names: list[str]) -> dict[str
     found = {name: engine.inspect_image(compose.image_of(file, name)) for name in names}
     machine = os.uname().machine
     for name, image in found.items():
-        if image["Architecture"] != _ARCHITECTURES.get(machine, machine):
+        if image["Architecture"] != ARCHITECTURES.get(machine, machine):
             raise features.refusal(name, f"an image for {image['Architecture']}")
     return found
 

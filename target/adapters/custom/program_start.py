@@ -8,14 +8,13 @@ import socket
 from contextlib import suppress
 
 from harness.core.cluster import Cluster, client_loop
-from harness.core.errors import HarnessError
 from harness.core.operations import Call
+from harness.core.services import accepts
 from harness.target.adapters.custom.client_node import on_loop
 from harness.target.adapters.custom.command_line import client_ports, redirect_client
 from harness.target.adapters.custom.program_pool import ProgramPool
 from harness.target.adapters.custom.program_process import POLL_S
 
-_DIAL_S = 1.0
 _TRIAL_S = 10.0
 
 
@@ -28,7 +27,7 @@ async def cannot_start(pool: ProgramPool, cluster: Cluster, node: str, call: Cal
     if not hasattr(cluster, "dial"):
         return True  # The system was already running.
     # The program may also need files that the server writes when it starts.
-    if not any([await _listens(cluster, node, port) for port in client_ports(pool.command)]):
+    if not any([await accepts(cluster, node, port) for port in client_ports(pool.command)]):
         return False
     with await on_loop(client_loop(cluster), _listen) as listener, suppress(TimeoutError):
         argv = redirect_client(pool.command, node, "{}:{}".format(*listener.getsockname()))
@@ -49,11 +48,3 @@ async def cannot_start(pool: ProgramPool, cluster: Cluster, node: str, call: Cal
 
 async def _listen() -> socket.socket:
     return socket.create_server(("127.0.0.1", 0))
-
-
-async def _listens(cluster: Cluster, node: str, port: int) -> bool:
-    with suppress(HarnessError, OSError):
-        _, writer = await cluster.dial(node, port, _DIAL_S)
-        writer.close()
-        return True
-    return False
