@@ -62,7 +62,7 @@ async def together(*work: Coroutine[Any, Any, T]) -> list[T]:
     return [task.result() for task in tasks]
 
 
-async def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> list[object]:
+async def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> list[Any]:
     """Cancels tasks and waits until they have ended. Returns their results or exceptions."""
     for task in tasks:
         task.cancel()
