@@ -12,7 +12,7 @@ from harness.core.operations import Complete, Invoke, Operation
 from harness.core.plan import Plan
 from harness.core.protocols import NodeStatus
 from harness.core.record import record
-from harness.core.run import Ending, Noticed
+from harness.core.run import Noticed
 from harness.core.settings import Settings
 from harness.core.verdict import CheckResult, Verdict
 
@@ -119,9 +119,7 @@ class Checked:
 
 @dataclass(frozen=True, slots=True)
 class RunEnded:
-    ending: Ending
-    results: tuple[CheckResult, ...]
-    folder: Path
+    """The verdict is stored. No further event follows."""
 
 
 RunEvent: TypeAlias = (

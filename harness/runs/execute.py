@@ -80,7 +80,7 @@ def run_once(
         if reason := doubt(record):
             record = replace(record, ending=with_doubt(record.ending, reason))
             save_judgement(record.folder, record.ending, record.results, record.digest)
-        console(RunEnded(record.ending, record.results, record.folder))
+        console(RunEnded())
         console.verdict(record)
         try:
             record = with_cause(explain(_with_played_scripts(run, record, stop)), store=True)

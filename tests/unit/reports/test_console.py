@@ -90,7 +90,7 @@ def events(record: RunRecord) -> Iterator[RunEvent]:
     yield PhaseBegan(60 * SECOND, "check")
     for result in record.results:
         yield Checked(61 * SECOND, result)
-    yield RunEnded(record.ending, record.results, FOLDER)
+    yield RunEnded()
 
 
 def output_of(record: RunRecord, stream: Utf8, **env: str) -> str:
