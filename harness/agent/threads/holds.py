@@ -3,9 +3,6 @@
 At first, each function has a breakpoint, so the hits show which functions are in use. These then
 take turns, the least visited first. A breakpoint waits for as long as it takes, so a function that
 runs once an hour gets its hold, and one that runs all the time gets no more than its turns.
-
-Most races of stores involve a thread with a task of its own, such as checkpoints, which has few
-functions. So those that only one thread runs get more turns, the fewer they are.
 """
 
 from __future__ import annotations
@@ -14,7 +11,7 @@ import heapq
 import math
 import signal
 import time
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -38,9 +35,9 @@ that should overtake the held one would be held too."""
 REST = 2
 """After a hold, its thread runs freely for this many times as long. A thread that is always behind
 never takes the paths of one that has caught up."""
-MOST_TURNS = 16
-"""The most turns of a function for each turn of another. A thread may do nothing but wait."""
-LATER, LATER_NS, LATER_TRIES = 0.5, (10_000, 1_000_000), 5
+LATER_NS = 10_000, 1_000_000
+LATER_TRIES = 5
+LATER = 0.5
 """Java and Python code has no functions in a file. So this share of the threads that hit a function
 in their process continue for a seeded time, and are held if they then run such code."""
 
@@ -71,12 +68,10 @@ class Holds:
         self._breakpoints, self._timers, self._resume = breakpoints, timers, resume
         self._rng, self._share, self._gap_ns = Random(seed), share, gap_ns
         self._only = frozenset(only)
-        self._turns = defaultdict[str, float](float, dict.fromkeys(+Counter(visits), 1.0))
-        self._callers: dict[Function, tuple[int, int]] = {}
-        """The last thread in each function, and its owner: the same if it came twice, or else 0."""
-        self._owned: Counter[int] = Counter()
+        self._turns = Counter(point for point, count in visits.items() if count)
+        """The holds at each function. All those of earlier runs count as one."""
         self._points: dict[Function, str] = {}
-        self._waiting: list[tuple[float, float, Function]] = []
+        self._waiting: list[tuple[int, float, Function]] = []
         """A heap of the functions in use that have no breakpoint now."""
         self._due_ns = 0
         """When the holds so far will have had no more than their share of the time."""
@@ -133,7 +128,8 @@ class Holds:
         is_due &= now >= rested_ns
         self._last_hit_ns[function] = now
         is_later = is_due and self._breakpoints.language(pid) and self._rng.random() < LATER
-        self._turns[point] += self._cost(thread, function) * (is_due and not is_later)
+        if is_due and not is_later:
+            self._turns[point] += 1
         turn = self._turns[point], self._rng.random(), function
         if now < rested_ns:
             self._timers.add(rested_ns, partial(heapq.heappush, self._waiting, turn))
@@ -170,15 +166,6 @@ class Holds:
         self.held.pop(thread, None)
         if is_last and self._last:
             self._fatal, self._last, self.is_stopping = {}, None, False
-
-    def _cost(self, thread: int, function: Function) -> float:
-        """Notes the caller. Returns which part of a turn a hold counts for."""
-        last, old_owner = self._callers.get(function, (0, -1))
-        owner = thread if thread == last else 0
-        self._callers[function] = thread, owner
-        self._owned[owner] += 1
-        self._owned[old_owner] -= 1
-        return max(self._owned[owner] / len(self._callers), 1 / MOST_TURNS) if owner else 1.0
 
     def _hold(self, thread: int, pid: int, point: str, language: str) -> None:
         length_ns = self._between(*(self._gap_ns * gaps for gaps in GAPS))
