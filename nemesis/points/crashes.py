@@ -340,6 +340,8 @@ class CrashVisitor(Visitor[Step]):
             return
         end = END + activity
         self.note_seen({end: 1})
+        if activity == SHUTDOWN and step.point != end:
+            self.note_miss(step.point)
         if activity == SHUTDOWN or (step.point == end and await self._is_available()):
             raise _Reached(end)
         # The work may continue in the background.

@@ -82,6 +82,19 @@ def test_the_end_of_an_action_gets_an_early_power_loss_after_slow_syncs(tmp_path
     assert {activity for activity, _ in slow} <= {"compact()", "the shutdown"}
 
 
+@pytest.mark.soak
+def test_a_point_of_the_shutdown_that_never_returns_does_not_take_all_turns(tmp_path, monkeypatch):
+    aim, once = vars(SimDisks)["aim"], {"remove lock, during the shutdown": 1}
+
+    async def report_once(disks, node, wanted):
+        point, reached = await aim(disks, node, wanted)
+        return point, reached | dict([once.popitem()] if once else [])
+
+    monkeypatch.setattr(SimDisks, "aim", report_once)
+    steps = crashes(run(tmp_path, **OPTIONS | {"nodes": 1, "time_limit": 30}))
+    assert 0 < sum(step.activity == "the shutdown" for step in steps) < len(steps) / 3
+
+
 def test_only_the_first_syncs_of_an_activity_are_slow():
     stalls, delays = PointStalls(Random(1)), []
     for activity, syncs in ("a()", SLOW_SYNCS + 1), ("b()", 1), ("", 1):
