@@ -74,19 +74,22 @@ class Points:
         planned: Mapping[str, int] | None = None,
         count: int = 1,
     ) -> list[str]:
-        """The ``count`` points whose turn it is, and then all that have a better rank.
+        """The point whose turn it is, and others that are worth a visit if they occur first.
 
-        These have been missed, or have occurred only in earlier runs. ``planned`` has visits that
+        These are up to ``count`` points with equally few tries, and all that have a better rank,
+        because they were missed or have occurred only in earlier runs. ``planned`` has visits that
         others are about to make.
         """
         planned = planned or {}
         shuffled = rng.sample([*points], len(points))
-        first = nsmallest(count, shuffled, lambda point: self.turn(point, planned.get(point, 0)))
+        turns = {point: self.turn(point, planned.get(point, 0)) for point in shuffled}
+        first = nsmallest(count, shuffled, turns.__getitem__)
         if not first:
             return []
-        turn = self.turn(first[0])
+        turn = turns[first[0]]
+        equal = (point for point in first if turns[point][0] == turn[0])
         better = (point for point in (*shuffled, *self.visits) if self.rank(point) < turn)
-        return [*dict.fromkeys((*first, *better))]
+        return [*dict.fromkeys((*equal, *better))]
 
 
 def searches_states(spec: RunSpec) -> bool:

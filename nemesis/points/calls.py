@@ -196,7 +196,8 @@ class _CallVisitor(Visitor[Step]):
         else:
             has_hit = await self._round(self.nodes, wanted, steps, AIM_S)
         if not has_hit:
-            self.note_miss(*(step.point for step in self.steps.values() if step.call == first.call))
+            calls = {step.call for step in wanted}
+            self.note_miss(step.point for step in self.steps.values() if step.call in calls)
 
     async def _holds(self, steps: list[Step]) -> bool:
         """Holds threads of one node, so that other nodes can take over their work."""

@@ -245,7 +245,11 @@ class CrashVisitor(Visitor[Step]):
                 return
         if (due or step.activity) and not self.visits.is_over:
             self.visits.done.append(step._replace(point=""))
-            self.note_miss(step.point)
+            self.note_miss(self._within(due, step.activity))
+
+    def _within(self, points: Sequence[str], activity: str) -> list[str]:
+        """Those of the points that can occur during an activity, as far as is known."""
+        return [point for point in points if self.activities.get(point, activity) == activity]
 
     async def _cause(self, step: Step, due: Sequence[str], held: AsyncExitStack) -> None:
         """Causes the activity of a step. Clients are held back until ``held`` is closed."""
@@ -341,7 +345,7 @@ class CrashVisitor(Visitor[Step]):
         end = END + activity
         self.note_seen({end: 1})
         if activity == SHUTDOWN and step.point != end:
-            self.note_miss(step.point)
+            self.note_miss(self._within(due, activity))
         if activity == SHUTDOWN or (step.point == end and await self._is_available()):
             raise _Reached(end)
         # The work may continue in the background.
@@ -361,11 +365,8 @@ class CrashVisitor(Visitor[Step]):
     async def _look(self, step: Step, activity: str, due: Sequence[str]) -> None:
         """Aims at the points of an activity that are due. Raises _Reached if the server stalls."""
         if is_free(self.context, self.node):
-            points: list[str] | None = None
-            if not (self.visits.hurries and activity == LOAD):
-                points = [
-                    point for point in due if self.activities.get(point, activity) == activity
-                ]
+            takes_any = self.visits.hurries and activity == LOAD
+            points = None if takes_any else self._within(due, activity)
             stall, reached = await self.kind.arm(step._replace(activity=activity), points)
             self.note_seen(reached)
             for point in reached.keys() - self.activities.keys():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 from typing import Generic, TypeVar
@@ -92,7 +92,7 @@ class Visitor(ABC, Generic[S]):
         self.known.visits[point] += 1
         self._width = max(1, self._width // 2)
 
-    def note_miss(self, *points: str) -> None:
+    def note_miss(self, points: Iterable[str]) -> None:
         """Records that the server did not reach points in time."""
         self.known.misses.update(points)
         if self._width < len(self.known.occurrences):

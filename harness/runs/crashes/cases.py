@@ -137,13 +137,14 @@ class Queue:
 
     Attributes:
         visits: the number of cases that were taken at each point.
+        points: also has the visits of earlier runs, and how often the recording has each point.
     """
 
     def __init__(self, rng: Random, earlier: Mapping[str, int], share: tuple[int, int]) -> None:
         self.visits: Counter[str] = Counter()
         self._rng = rng
         self._share = share
-        self._points = Points(visits=Counter(earlier))
+        self.points = Points(visits=Counter(earlier))
         self._cases: dict[Group, list[Case]] = {}
         self._turns: dict[Group, float] = {}
         self._spent: Counter[str] = Counter()
@@ -158,7 +159,6 @@ class Queue:
         own, searches = self._share
         for group, case in cases:
             self._cases.setdefault(group, []).append(case)
-            self._points.add({group.point: 1})
             self.visits[group.point] += 0
             if group not in self._turns:
                 self._turns[group] = 0 if crc32(ascii(group).encode()) % searches == own else 0.5
@@ -167,7 +167,7 @@ class Queue:
         """The next case. A group's first one is its latest, because that has most data to lose."""
 
         def order(group: Group) -> tuple[float, ...]:
-            return self._spent[group.family], self._turns[group], *self._points.turn(group.point)
+            return self._spent[group.family], self._turns[group], *self.points.turn(group.point)
 
         group = min(self._cases, key=order)
         cases = self._cases[group]
@@ -176,7 +176,7 @@ class Queue:
             del self._cases[group]
         self._turns[group] += 1
         self.visits[group.point] += 1
-        self._points.visits[group.point] += 1
+        self.points.visits[group.point] += 1
         return group, case
 
     def charge(self, group: Group, took_ns: int) -> None:

@@ -24,6 +24,7 @@ class Scripted(Visitor):
         self.note_seen(occurrences)
         self.living = living
         self.hits = hits
+        self.waits = 0
 
     def seen(self):
         return self.known.occurrences
@@ -32,7 +33,8 @@ class Scripted(Visitor):
         if point := next((point for point in due if point in self.living), None):
             self.note_hit(point, point)
         else:
-            self.note_miss(due[0])
+            self.waits += 1
+            self.note_miss(due)
         self.visits.is_over = len(self.visits.done) == self.hits
 
     async def repeat(self):
@@ -51,10 +53,10 @@ def test_each_point_has_a_visit_before_any_has_two_and_rare_ones_come_first(powe
 def test_thousands_of_points_that_never_occur_again_cost_few_waits():
     once = {f"start-up {number}": 1 for number in range(2000)}
     living = {f"work {number}": 100 for number in range(5)}
-    visitor = Scripted(once | living, living, len(living), seed=1)
+    visitor = Scripted(once | living, living, 3 * len(living), seed=1)
     run(visitor.run())
-    assert sorted(visitor.visits.done) == sorted(living)
-    assert visitor.known.misses.total() < 20
+    assert sorted(visitor.visits.done) == sorted([*living] * 3)
+    assert visitor.waits < 40
 
 
 def test_a_missed_point_and_one_of_an_earlier_run_still_count_when_they_occur():
