@@ -26,7 +26,7 @@ class Text:
         self.wanted[function.at] = TRAP if on else 0
 
 
-def test_the_few_functions_of_one_thread_get_more_turns_and_the_thread_rests(monkeypatch):
+def test_functions_take_equal_turns_and_a_held_thread_rests(monkeypatch):
     text: Any = Text()
     rng, now, timers = Random(1), [10**10], []
     monkeypatch.setattr(holds, "time", SimpleNamespace(monotonic_ns=lambda: now[0]))
@@ -48,7 +48,7 @@ def test_the_few_functions_of_one_thread_get_more_turns_and_the_thread_rests(mon
     done = [(int(point), *times) for point, *times, _ in server.report(0.8, {})["holds"]]
     turns = Counter(at for at, *_ in done)
     assert len(turns) == SHARED + OWN
-    usual = sum(turns[at] for at in range(SHARED)) / SHARED
-    assert min(turns[at] for at in range(SHARED, SHARED + OWN)) > 2 * usual
-    own = [times for at, *times in done if at >= SHARED][10 * OWN :]
+    assert max(turns.values()) - min(turns.values()) <= 2
+    own = [times for at, *times in done if at >= SHARED]
+    own = own[OWN:]  # The first hit of a function does not wait for the end of a rest.
     assert all(then >= at + (1 + holds.REST) * length for (at, length), (then, _) in pairwise(own))
