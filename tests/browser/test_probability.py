@@ -37,6 +37,7 @@ def edges(item: Locator) -> tuple[float, float, float, float]:
     return box["x"], box["x"] + box["width"], box["y"], box["y"] + box["height"]
 
 
+@pytest.mark.soak
 def test_the_plot_is_above_the_nodes_and_zooms_with_them(open_report: Open) -> None:
     opened = open_report(explanations.simulated(), viewport=WIDE, color_scheme="dark")
     page = opened.page

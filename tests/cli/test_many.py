@@ -63,6 +63,7 @@ def test_keep_going_finds_every_seed_that_fails(tmp_path: Path) -> None:
         assert load_run(tmp_path / item["run"]).digest == item["digest"]
 
 
+@pytest.mark.soak
 def test_the_printed_command_repeats_a_swarm_run(tmp_path: Path) -> None:
     arguments = ("--nemesis", "partition,kill,pause", "--swarm", "--test-count", "2", "--json")
     done = harness(*QUICK, *arguments, "--seed", "8", cwd=tmp_path)

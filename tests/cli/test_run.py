@@ -55,6 +55,7 @@ def test_the_correct_cluster_passes(runtime, firewall, tmp_path, monkeypatch) ->
     assert again.returncode == 0, again.stdout + again.stderr
 
 
+@pytest.mark.soak
 def test_a_seeded_bug_ends_the_load_and_the_series_of_runs(runtime, firewall, tmp_path) -> None:
     """After the first run that finds the bug, no further run may start.
 

@@ -66,6 +66,7 @@ def test_a_shrunk_run_is_a_complete_run_with_few_steps(failing: Path, tmp_path: 
     assert last_json(smaller)["steps"] <= answer["steps"], smaller.stdout
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(("limit", "most"), [(("--time", "0"), 3), (("--runs", "2"), 2)])
 def test_at_its_limit_the_search_keeps_the_smallest_run(
     limit: tuple[str, str], most: int, failing: Path, tmp_path: Path

@@ -95,6 +95,7 @@ def test_a_signal_ends_all_runs(tmp_path, monkeypatch, number):
         assert [(folder / "verdict.json").exists() for folder in loading()] == [True, True]
 
 
+@pytest.mark.soak
 def test_servers_whose_script_names_a_file_of_the_host_run_one_after_the_other(tmp_path):
     (tmp_path / "start.sh").write_text(f'exec 9>>{tmp_path}/lock; flock -n 9 && exec "$@"')
     server = f"sh start.sh python3 {STORE}/store.py --me {{address}}:8000 --nodes {{nodes:8000}}"

@@ -308,6 +308,7 @@ def test_faults_apply_to_ipv6(stack, firewall):
     assert not left_over(), "although the containers have no logs"
 
 
+@pytest.mark.soak
 @pytest.mark.usefixtures("long_lease")
 def test_a_container_that_starts_cannot_cross_a_partition_before_it_has_rules(stack):
     async def story():

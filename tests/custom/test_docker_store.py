@@ -66,6 +66,7 @@ def test_a_compose_file_as_it_is(engine: Engine, tmp_path: Path) -> None:
     assert len(log.received_ns) == log.text.count("\n") and log.received_ns[0] < 0
 
 
+@pytest.mark.soak
 def test_containers_that_run_are_left_running(engine: Engine, tmp_path: Path) -> None:
     """The harness tests containers that already run, and leaves them running afterwards.
 

@@ -120,6 +120,7 @@ def test_a_write_without_a_synced_majority_is_lost(tmp_path: Path, monkeypatch) 
     assert any(watch.condition in remark for remark in record.ending.remarks)
 
 
+@pytest.mark.soak
 def test_a_blind_retry_is_found(tmp_path: Path) -> None:
     def show_a_duplicate(calls) -> bool:
         lists = (call.result for call in calls if call.call.f == "read" and call.result)

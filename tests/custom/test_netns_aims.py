@@ -16,6 +16,7 @@ from tests.custom import fragile_services
 pytestmark = pytest.mark.netns
 
 
+@pytest.mark.soak
 def test_only_used_links_and_disks_get_a_turn_and_workers_are_restarted(tmp_path):
     need("netns")
     program = f"{sys.executable} -S {fragile_services.__file__}"

@@ -77,6 +77,7 @@ def test_async(cluster):
 """
 
 
+@pytest.mark.soak
 def test_tests_fail_at_their_time_limit_and_leave_no_servers(tmp_path):
     check = "\ndef test_nothing_is_left():\n    assert not servers(os.getcwd())\n"
     imports = f"from {__name__} import servers\n"

@@ -23,7 +23,6 @@ from harness.runs.judge.cause import with_cause
 from harness.runs.plan.options import spec_from
 from harness.runs.plan.prepare import prepare, prepare_again
 from harness.store import load_run
-from tests.marks import in_soak
 from tests.ordinary_user import as_ordinary_user
 
 pytestmark = pytest.mark.netns
@@ -270,9 +269,10 @@ def test_a_failed_kill_is_stored_drawn_and_repeated(search, tmp_path):
     assert "JSONDecodeError" in started.stderr
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("defect", "found"),
-    [in_soak("none", False), in_soak("keeps its copy", True), ("allows one mark", True)],
+    [("none", False), ("keeps its copy", True), ("allows one mark", True)],
 )
 def test_an_interrupted_action_is_repeated_and_interrupted_again(
     search, monkeypatch, defect, found

@@ -56,6 +56,7 @@ def test_a_known_system_inherits_variables_only_with_the_users_command(target):
         assert TargetTraits.of(system.target).inherits_environment == bool(server)
 
 
+@pytest.mark.soak
 @pytest.mark.docker
 def test_in_docker_the_server_has_its_variables_and_all_system_calls(tmp_path, monkeypatch):
     for name in ("DEFECT", "http_proxy"):

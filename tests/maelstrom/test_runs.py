@@ -50,6 +50,7 @@ def need_node_js() -> None:
         unavailable("no Node.js is installed: apt-get install nodejs")
 
 
+@pytest.mark.soak
 def test_a_broadcast_with_retries_reaches_all_nodes(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(maelstrom, "SETTLE_S", 25)
     verdict, output = run(tmp_path, BROADCAST, "broadcast", "partition,loss", 5)
@@ -57,6 +58,7 @@ def test_a_broadcast_with_retries_reaches_all_nodes(tmp_path: Path, monkeypatch)
     assert "leader was" not in output
 
 
+@pytest.mark.soak
 def test_a_broadcast_without_retries_loses_messages(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

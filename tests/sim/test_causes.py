@@ -138,6 +138,7 @@ def test_stale_reads_have_a_cause_without_traces_and_leaders(seed: int, tmp_path
     assert "The answer came from" in words(replace(record, traces={}, roles=()))
 
 
+@pytest.mark.soak
 def test_a_removed_segment_that_was_still_needed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -153,6 +154,7 @@ def test_a_removed_segment_that_was_still_needed(
     assert "destroyed" in broken(record)
 
 
+@pytest.mark.soak
 def test_the_place_of_a_torn_tail(tmp_path: Path) -> None:
     record = failed(tmp_path, "torn-tail-refused", "crash:power", "append", 1)
     assert "torn" in broken(record)
@@ -205,12 +207,14 @@ def test_a_commit_that_ignores_a_changed_key(tmp_path: Path) -> None:
     assert "only-read" in broken(failed(tmp_path, "reads-unchecked", "clock", "list-append", 2))
 
 
+@pytest.mark.soak
 def test_a_learner_that_is_never_promoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state, "CAUGHT_UP", -1)
     record = failed(tmp_path, "", "membership:learner", "register", 1)
     assert "serve-changes" in broken(record)
 
 
+@pytest.mark.soak
 def test_a_follower_that_drops_read_indexes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -225,6 +229,7 @@ def test_a_follower_that_drops_read_indexes(
     assert "relay" in broken(record)
 
 
+@pytest.mark.soak
 def test_a_snapshot_that_is_removed_before_the_next_one_exists(tmp_path, monkeypatch):
     save = Storage._save_snapshot
 

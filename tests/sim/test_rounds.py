@@ -170,6 +170,7 @@ def test_a_planted_bug_is_found_and_explained(plant, nemesis, cause, tmp_path, m
     assert any(hint.id == cause for it in found if it for hint in it.hints), found
 
 
+@pytest.mark.soak
 def test_a_slow_snapshot_is_no_lack_of_availability(tmp_path: Path) -> None:
     """The majority needs a follower whose snapshot has more than a hundred pieces."""
     options = ("batch-entries=64", "sessions=short", "limits=tiny")

@@ -168,6 +168,7 @@ def test_the_harness_plays_a_script(found, level, limit_s, repeated, words, url,
     assert tables(connect) == ["harness_lists"]
 
 
+@pytest.mark.soak
 @pytest.mark.usefixtures("url")
 def test_a_run_keeps_others_out_and_leaves_nothing_in_a_pool(server, tmp_path):
     state = """SELECT

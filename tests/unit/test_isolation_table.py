@@ -27,6 +27,7 @@ nemeses = ["none", "partition"]
 """
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("bug", "cell"),
     [("", "✓ strict serializable |"), ("reads-unchecked", "**✕** snapshot isolation")],

@@ -292,6 +292,7 @@ def test_a_system_that_cannot_run_ends_the_suite_at_once(suite, code):
     assert (ended, len(specs)) == (code, 1)
 
 
+@pytest.mark.soak
 def test_a_slow_system_gets_more_time_between_faults(suite):
     _, specs, _ = suite(lambda it: 4 * (it.intensity == "brutal"))
     (place,) = (at for at, it in enumerate(specs) if it.intensity == "brutal")
@@ -300,6 +301,7 @@ def test_a_slow_system_gets_more_time_between_faults(suite):
     assert sum(it.intensity == "brutal" for it in specs) > 1
 
 
+@pytest.mark.soak
 def test_most_runs_need_a_verdict(suite):
     assert suite(lambda it: 0 if it.nemeses else 4)[0] == 0
     code, _, text = suite(lambda it: 4 if it.nemeses else 0)
