@@ -43,7 +43,7 @@ class Points:
     weak: set[str] = field(default_factory=set)
     activities: defaultdict[str, dict[str, str]] = field(default_factory=lambda: defaultdict(dict))
     caused: Counter[str] = field(default_factory=Counter)
-    _events: Counter[tuple[str, str]] = field(default_factory=Counter)
+    _events: Counter[str] = field(default_factory=Counter)
 
     def add(self, reached: Mapping[str, int]) -> None:
         """Counts occurrences."""
@@ -55,7 +55,7 @@ class Points:
         """The least visited points come first, and among them the rarest, by powers of two.
 
         A point is as rare as the rarer event beside it, because threads mix their frequent events
-        in many rare orders.
+        in many rare orders. The activity does not count, because the usual work continues in it.
         """
         visits = self.visits[point] + more_visits
         if point in self.weak:
@@ -99,9 +99,8 @@ def searches_states(spec: RunSpec) -> bool:
 
 
 @lru_cache(maxsize=1 << 16)
-def _events_of(point: str) -> tuple[tuple[str, str], ...]:
-    events, _, activity = point.partition(DURING)
-    return tuple((event, activity) for event in events.split(", after "))
+def _events_of(point: str) -> tuple[str, ...]:
+    return tuple(point.partition(DURING)[0].split(", after "))
 
 
 def visits_of(

@@ -160,7 +160,8 @@ class Search:
         return [state._replace(position=state.position - offset) for state in states]
 
     async def _list(self, recorded: Timeline, since: int) -> None:
-        self._queue.points.add(Counter(map(recorded.point, range(since, len(recorded.files)))))
+        positions = range(since, len(recorded.files) + 1)
+        self._queue.points.add(Counter(map(recorded.point, positions)))
         states = await self._states(recorded, since, len(recorded.files))
         crashes = self._crashes(recorded, states, Case(recorded, ()))
         cases = [*crashes, *with_errors(self._rng, recorded, since)]
