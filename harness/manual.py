@@ -24,7 +24,7 @@ from harness.core.cluster import Provision
 from harness.core.errors import EnvironmentFailure, UsageError, unknown
 from harness.core.operations import Call, Operation
 from harness.core.plan import RunSpec
-from harness.core.protocols import HasLeader
+from harness.core.protocols import HasLeader, Target
 from harness.core.values import freeze
 from harness.core.verdict import CheckResult
 from harness.engine import start
@@ -51,14 +51,17 @@ T = TypeVar("T")
 class Cluster:
     """A running cluster. The test itself sends requests and injects faults."""
 
-    def __init__(self, nodes: Nodes, system: System, spec: RunSpec, *, disks: bool = False) -> None:
+    def __init__(
+        self, nodes: Nodes, target: Target, client: type | str, recovery_timeout_s: float = 30.0
+    ) -> None:
         self.nodes = nodes.nodes
-        self._cluster, self._system, self._spec = nodes, system, spec
-        self._client = system.callable
-        self._recovery_timeout_s = spec.recovery_timeout_s
-        self._target = system.target
+        self._cluster = nodes
+        self._client = client
+        self._recovery_timeout_s = recovery_timeout_s
+        self._target = target
         self._clients: list[Client] = []
-        self._faults = ScriptedFaults(nodes, system, spec, has_disks=disks)
+        self._faults: ScriptedFaults | None = None
+        """Only a cluster that :func:`started` has made knows enough to plan faults."""
         self._calls: CheckedCalls | None = None
 
     def node(self, name: str) -> Node:
@@ -82,7 +85,8 @@ class Cluster:
 
     async def close(self) -> None:
         """Undoes the faults of :meth:`inject`, and closes all clients."""
-        await self._faults.close()
+        if self._faults:
+            await self._faults.close()
         if self._calls:
             await self._calls.close()
         await asyncio.gather(*(client.close() for client in self._clients))
@@ -97,7 +101,7 @@ class Cluster:
             UsageError: the name, a value or the aim is wrong.
             EnvironmentFailure: the fault does not work here, or found nothing to hit.
         """
-        return await self._faults.inject(fault)
+        return await self._scripted().inject(fault)
 
     async def call(self, name: str, f: str, key: object = None, value: object = None) -> Operation:
         """Makes a call of the workload at a node, and records it for :meth:`check`.
@@ -121,12 +125,17 @@ class Cluster:
         """
         calls = [Call(f, *map(freeze, arguments)) for f, *arguments in final]
         await self.heal()
-        return await self._checked().check(calls, self._faults.records.values())
+        return await self._checked().check(calls, self._scripted().records.values())
+
+    def _scripted(self) -> ScriptedFaults:
+        if self._faults is None:
+            raise UsageError("This method needs a cluster that harness.cluster() has started.")
+        return self._faults
 
     def _checked(self) -> CheckedCalls:
         if self._calls is None:
-            journal = self._faults.journal
-            self._calls = CheckedCalls(self._cluster, self._system, self._spec, journal)
+            faults = self._scripted()
+            self._calls = CheckedCalls(self._cluster, faults.system, faults.spec, faults.journal)
         return self._calls
 
     async def partition(self, *groups: Sequence[str]) -> None:
@@ -145,9 +154,10 @@ class Cluster:
         await self._cut(drops)
 
     async def _cut(self, drops: Mapping[str, frozenset[str]]) -> None:
-        cuts = self._faults.claims.of("cut")  # The proofs of other faults leave these links out.
-        cuts.release("story")
-        cuts.take("story", [(sender, node) for node in drops for sender in drops[node]])
+        if self._faults:  # The proofs of other faults leave these links out.
+            cuts = self._faults.claims.of("cut")
+            cuts.release("story")
+            cuts.take("story", [(sender, node) for node in drops for sender in drops[node]])
         await self._cluster.network.cut("story", drops)
 
     async def isolate(self, name: str) -> None:
@@ -157,7 +167,8 @@ class Cluster:
     async def heal(self) -> None:
         """Undoes all faults, and waits until the cluster serves requests again."""
         await self._cut({})
-        await self._faults.end_all()
+        if self._faults:
+            await self._faults.end_all()
         for name in self.nodes:
             await self._cluster.processes.resume(name)
             await self._cluster.processes.start(name)
@@ -294,7 +305,8 @@ async def started(spec: RunSpec, *, disks: bool = False) -> AsyncIterator[Cluste
         request = replace(request, disks=disks)
         async with system.runtime.provision(request) as nodes, releasing(nodes, target):
             await start(nodes, target, spec.ready_timeout_s, settled=spec.settled)
-            made = Cluster(nodes, system, spec, disks=disks)
+            made = Cluster(nodes, target, system.callable, spec.recovery_timeout_s)
+            made._faults = ScriptedFaults(nodes, system, spec, has_disks=disks)
             try:
                 yield made
             finally:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from importlib import import_module
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
+
+from harness.core.errors import UsageError
+from harness.manual import Cluster
 
 ROOT = Path(__file__).parents[2]
 
@@ -50,3 +55,20 @@ def test_docs_and_templates_import_only_public_modules() -> None:
         name = module.rpartition(".")[2]
         known = (f"`{module}`", f"`{name}`", f"`{module}.__all__`")
         assert any(it in text for it in known), module
+
+
+def test_a_cluster_can_be_made_from_nodes_a_target_and_a_client():
+    nodes, target = AsyncMock(nodes=("n1", "n2")), AsyncMock()
+
+    async def use():
+        cluster = Cluster(nodes, target, "", recovery_timeout_s=7)
+        await cluster.isolate("n1")
+        await cluster.heal()
+        with pytest.raises(UsageError, match=r"harness\.cluster\(\)"):
+            await cluster.inject("kill@n1")
+        await cluster.close()
+
+    asyncio.run(use())
+    cuts = [call.args[1] for call in nodes.network.cut.await_args_list]
+    assert cuts == [{"n1": {"n2"}, "n2": {"n1"}}, {}]
+    target.await_ready.assert_awaited_once_with(nodes, 7)

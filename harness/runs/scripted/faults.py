@@ -69,12 +69,13 @@ class ScriptedFaults:
     """The faults of one cluster.
 
     Attributes:
+        system, spec: what the cluster was started from.
         journal: has the clock of their records.
         claims: what the faults need of each other.
     """
 
     def __init__(self, cluster: Cluster, system: System, spec: RunSpec, *, has_disks: bool) -> None:
-        self._cluster, self._system, self._spec = cluster, system, spec
+        self._cluster, self.system, self.spec = cluster, system, spec
         self._has_disks = has_disks
         self.journal, self.claims = Journal(self._note), ReferenceCounts()
         self.records: dict[str, FaultRecord] = {}
@@ -91,11 +92,11 @@ class ScriptedFaults:
         # The first question about a runtime's faults may start an agent.
         nemesis, step = await asyncio.to_thread(self._plan, fault_id(fault), next(self._numbers))
         nemeses = {step.fault.kind: nemesis}
-        injector = Injector(self._cluster, self._system.target, nemeses, self.journal)
+        injector = Injector(self._cluster, self.system.target, nemeses, self.journal)
         injector.records, injector.claims, injector.has_load = self.records, self.claims, False
         begun = self._begun[step.id] = asyncio.get_running_loop().create_future()
         step = replace(step, at_ns=self.journal.now())
-        task = asyncio.create_task(injector.run((step,), self._spec))
+        task = asyncio.create_task(injector.run((step,), self.spec))
         injected = self._in_force[task] = InjectedFault(step, injector, task)
         await asyncio.wait([task, begun], return_when=asyncio.FIRST_COMPLETED)
         if not begun.done() or injected.record.began_ns is None:
@@ -105,13 +106,13 @@ class ScriptedFaults:
         return injected
 
     def _plan(self, fault: str, number: int) -> tuple[Nemesis, FaultStep]:
-        name, shown, system = parse_fault(fault), fault_name(fault), self._system
+        name, shown, system = parse_fault(fault), fault_name(fault), self.system
         if "," in fault or name.aim == EACH or fault in ("all", "none"):
             raise UsageError(f"{shown}: inject() takes one fault with one aim, such as kill@n1.")
         nemesis = make_nemeses((fault,))[name.family]
         traits = NemesisTraits.of(nemesis)
         traits.fit_variants(system.target)
-        spec = replace(self._spec, nemeses=(fault,))
+        spec = replace(self.spec, nemeses=(fault,))
         rng = derive(spec.seed, f"script/{number}")
         step = plan_aimed(nemesis, name, spec, rng, DRAWN_FOR_NS, is_scripted=True)[0]
         if isinstance(nemesis.fault(step.fault), HasParts):
