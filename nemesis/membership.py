@@ -15,6 +15,7 @@ import asyncio
 import itertools
 import math
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal
@@ -52,7 +53,14 @@ from harness.nemesis.faults import (
 )
 from harness.nemesis.intact import DAMAGED, MEMBERS, NO_VOTE, catch_up, leaves_majority
 from harness.nemesis.planner import Draft, Family
-from harness.nemesis.rejoin import OLD_DISK, add_again, changed_nodes, member_operator, start_exited
+from harness.nemesis.rejoin import (
+    OLD_DISK,
+    add_again,
+    changed_nodes,
+    member_operator,
+    prepare_return,
+    start_exited,
+)
 from harness.nemesis.selectors import DOWN, ServerFault, count_of, few
 
 BEGIN_LIMIT_S = 20.0
@@ -88,6 +96,9 @@ DONE = {
 
 ALONE = ("replace", "wipe")
 """Variants that hit one node only, because two nodes must never lose their disks at once."""
+
+
+Request = Callable[[], Awaitable[object]]
 
 
 def membership_of(context: FaultContext) -> HasMembership:
@@ -132,6 +143,9 @@ class MembersFault(ServerFault):
         self.lost: dict[str, int] = {}
         """Node → the number of bytes that it lost."""
         self.down: tuple[str, ...] = ()
+        self.interrupt: Callable[[Request], Awaitable[None]] | None = None
+        """Makes the first request of the next change during another fault. Its outcome does not
+        matter, because the usual requests follow."""
 
     def is_safe(self, context: FaultContext, nodes: Collection[str]) -> bool:
         if self.how in ALONE:
@@ -164,6 +178,10 @@ class MembersFault(ServerFault):
                 context.release(DOWN)
             # All requests are sent at once. The system has to make one change after the other.
             self.changed = dict.fromkeys(nodes, "being removed")
+            if self.interrupt:
+                await self.interrupt(
+                    partial(membership.remove_member, context.cluster, nodes[0], ASK_S)
+                )
             remove = partial(_insist, membership.remove_member, context, deadline)
             # No request may still be repeated when the fault is undone.
             for error in (await on_all(remove, nodes)).values():
@@ -226,6 +244,11 @@ class MembersFault(ServerFault):
         A node that lost its disk becomes a new member.
         """
         await self._start(context)
+        if self.interrupt:
+            with suppress(*REFUSED):
+                if operator := member_operator(context.target):
+                    await prepare_return(context, operator)
+                await self.interrupt(partial(_add_once, context, self.nodes[0]))
         if not member_operator(context.target):
             context.release(DOWN)
             return await all_vote(context)
@@ -313,6 +336,14 @@ class RaceFault(ServerFault):
         """Stops both operators, and makes all nodes voting members again."""
         await stop(self.tasks)
         return await all_vote(context)
+
+
+async def _add_once(context: FaultContext, node: str) -> None:
+    membership = membership_of(context)
+    with suppress(*REFUSED):
+        await membership.add_learner(context.cluster, node, RACE_ASK_S)
+        await membership.promote(context.cluster, node, RACE_ASK_S)
+    await start_exited(context, (node,))  # Some servers make the request themselves.
 
 
 async def _await_turn(context: FaultContext, how: str) -> None:

@@ -49,6 +49,18 @@ async def start_exited(context: FaultContext, nodes: Iterable[str]) -> None:
             await context.cluster.processes.start(node)
 
 
+async def prepare_return(context: FaultContext, operator: Operator) -> None:
+    """Empties the disks of removed nodes, or starts their servers if they keep their data.
+
+    Raises:
+        NodeFailure: it is too early for that.
+    """
+    for node in sorted(context.claims.of(OLD_DISK).by_fault.get(MEMBERS, ())):
+        await _empty_if_removed(context, operator, node)
+    if not operator.rejoins_empty:
+        await start_exited(context, changed_nodes(context))
+
+
 async def add_again(context: FaultContext, operator: Operator) -> None:
     """Tries once to add all missing nodes. Returns only if all nodes are members and answer.
 
@@ -56,11 +68,8 @@ async def add_again(context: FaultContext, operator: Operator) -> None:
         NodeFailure: they are not yet. The message has the reason.
     """
     cluster, changed = context.cluster, changed_nodes(context)
-    for node in sorted(context.claims.of(OLD_DISK).by_fault.get(MEMBERS, ())):
-        await _empty_if_removed(context, operator, node)
+    await prepare_return(context, operator)
     try:
-        if not operator.rejoins_empty:
-            await start_exited(context, changed)
         for node in await _missing(context):
             await cast(HasMembership, context.target).promote(cluster, node, ACTION_S)
     finally:

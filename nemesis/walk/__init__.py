@@ -24,7 +24,7 @@ import msgspec
 
 from harness.core.errors import UsageError
 from harness.core.faults import Effect, FaultSpec, FaultStep, Proof
-from harness.core.operators import ADD, operator_of
+from harness.core.operators import ADD, MEMBERS, operator_of
 from harness.core.points import POINT_KIND, POINTS, STEPS
 from harness.core.protocols import FaultContext, Parts, Resolved, Target, Variant
 from harness.core.reference_counts import NO_NEW_CALLS
@@ -34,6 +34,7 @@ from harness.core.walks import SITUATION, STORY
 from harness.nemesis.faults import having
 from harness.nemesis.planner import Draft, Family, Window, windows
 from harness.nemesis.ports import used_ports
+from harness.nemesis.rejoin import member_operator
 from harness.nemesis.walk.choice import Chooser
 from harness.nemesis.walk.situations import is_safe
 from harness.nemesis.walk.steps import (
@@ -129,6 +130,7 @@ class WalkFault:
         self, context: FaultContext, parts: Parts, walker: Walker, ports: list[int], until_ns: int
     ) -> Iterator[Step]:
         operator, earlier = operator_of(context.target), context.seen.points.visits
+        changer = member_operator(context.target)
         trusted = {
             node for service in context.services if service.trusted for node in service.nodes
         }
@@ -142,6 +144,7 @@ class WalkFault:
             has_leader=context.led,
             can_be_quiet=walker.can_be_quiet,
             ports=ports,
+            can_interrupt=not (changer and changer.lacks(MEMBERS)),
         )
         for number in count(1):
             if context.seen.now() >= until_ns or self._given is not None:

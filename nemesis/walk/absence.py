@@ -19,11 +19,9 @@ from harness.nemesis.links import if_used
 from harness.nemesis.selectors import DOWN, PAUSED
 from harness.nemesis.servers import crash
 from harness.nemesis.shapes import Cut, across, around, between
-from harness.nemesis.walk.conditions import Conditions
+from harness.nemesis.walk.conditions import HOP_S, Conditions
 from harness.nemesis.walk.steps import CUTS, EMPTY, PAUSE, POWER, RESET, STOP, WAYS, Tail
 
-HOP_S = 0.04
-"""The time for a leader to store a write, and to send it to a follower."""
 UNSENT = 8
 """This number of writes exceeds what a quiet walk writes in its next steps."""
 DROP_S = 1.0
@@ -100,7 +98,7 @@ class Absence:
         elif self.tail == "unsent":
             await self._cut(context, self._links)
             self.calls.write(node, UNSENT)
-            await asyncio.sleep(HOP_S)
+            await asyncio.sleep(self.calls.hop_s)
 
     async def _note_traffic(self, context: FaultContext) -> None:
         if isinstance(network := context.cluster.network, SeesConnections):
@@ -111,9 +109,9 @@ class Absence:
         dropped = await context.cluster.network.dropped()
         return sum(dropped.get(link, 0) for link in self._links)
 
-    async def _call(self, wait_s: float = HOP_S) -> None:
+    async def _call(self, wait_s: float = 0) -> None:
         self.calls.write(self.writer)
-        await asyncio.sleep(wait_s)
+        await asyncio.sleep(wait_s or self.calls.hop_s)
 
     async def _cut(
         self, context: FaultContext, links: frozenset[Link], *, reject: bool = False
@@ -188,6 +186,26 @@ class Absence:
             return Proof(True, "resumed")
         await on_all(partial(let_go, context, DOWN, processes.start), self.nodes, "not restarted")
         return Proof(True, "restarted")
+
+
+@dataclass(kw_only=True)
+class Interruption(Absence):
+    """Cuts a leader off just before an operator's request, so that it cannot finish the request."""
+
+    async def begin(self, context: FaultContext) -> Resolved:
+        leader = self.leader
+        others = tuple(node for node in context.cluster.nodes if node not in (leader, self.bridge))
+        is_one_way = self.tail == "unanswered"
+        self._links = between(others, [leader]) if is_one_way else around(leader, others)
+        await self._note_traffic(context)
+        await self._cut(context, self._links)
+        self._began_s = asyncio.get_running_loop().time()
+        words = "got no answers" if is_one_way else WAYS[self.way].words
+        return Resolved(
+            f"{leader} {words} during a change of the members (leader was {leader})",
+            {"groups": ((leader,), others)},
+            effects=having((), Effect.CONFINED),
+        )
 
 
 @dataclass(kw_only=True)

@@ -28,7 +28,7 @@ from harness.nemesis.walk.situations import (
     possible,
     subject,
 )
-from harness.nemesis.walk.steps import ALONE, CUT, PARTIAL, PORT, Step, Tail
+from harness.nemesis.walk.steps import ALONE, CHANGES, CUT, INTERRUPTING, PARTIAL, PORT, Step, Tail
 
 MOST_SITUATIONS = 150
 """How many situations a search continues from."""
@@ -54,20 +54,19 @@ class Durations:
 
     def usual_s(self, situation: Situation, step: Step) -> float:
         """The median so far. An unknown step counts as fast, so that it gets its turn."""
-        return _usual_s(self._of(situation, step))
+        return max(SHORTEST_S, median_low(self._of(situation, step) or [0]))
 
     def of_way_s(self, way: str) -> float:
-        """How long it takes to replace a leader in this way, and to bring a node back."""
-        keys = ("leave", way, True, True), ("return", way, False, True)
-        return sum(_usual_s(self._taken_s[key]) for key in keys)
+        """How long it takes to replace a leader in this way, and to bring a node back.
+
+        The fastest try counts, because a busy machine or a new server makes some tries slow.
+        """
+        keys = ("leave", way, True, True, False), ("return", way, False, True, False)
+        return sum(min(self._taken_s[key], default=0) for key in keys)
 
     def _of(self, situation: Situation, step: Step) -> list[float]:
         has_majority = situation.spare >= (1 if step.kind == "leave" else 0)
-        return self._taken_s[step.kind, step.way, step.at_leader, has_majority]
-
-
-def _usual_s(taken_s: Sequence[float]) -> float:
-    return max(SHORTEST_S, median_low(taken_s or [0]))
+        return self._taken_s[step.kind, step.way, step.at_leader, has_majority, step.is_interrupted]
 
 
 class _Menu(NamedTuple):
@@ -110,6 +109,7 @@ class Chooser:
         has_leader: whether the client can name the leader.
         can_be_quiet: whether the usual clients may wait.
         ports: those that a step may cut.
+        can_interrupt: whether the outcome of an interrupted change of the members can be seen.
     """
 
     rng: Random
@@ -120,6 +120,7 @@ class Chooser:
     has_leader: bool
     can_be_quiet: bool = True
     ports: list[int] = field(default_factory=list)
+    can_interrupt: bool = True
     _ahead: deque[tuple[Situation, Step]] = field(default_factory=deque)
 
     def next(self, situation: Situation, number: int) -> Step | None:
@@ -208,10 +209,18 @@ class Chooser:
             elif is_leave and step.at_leader and not (step.heir or step.way in ALONE):
                 step = replace(step, tail=menu.tail)
             yield step
+            if step.way in CHANGES and self._may_interrupt(situation, step):
+                yield from (replace(step, tail=tail) for tail in INTERRUPTING)
             node = subject(situation, step) if step.kind == "return" else None
             hurries = menu.hurries or (node and node.missed in (MANY, FORGOTTEN))
             if hurries and situation.is_settled and can_be_early(situation, step):
                 yield replace(step, early=menu.early)
+
+    def _may_interrupt(self, situation: Situation, step: Step) -> bool:
+        """An interruption is slow, so the plain change comes first. It also tests the client."""
+        is_possible = self.can_interrupt and CUT in self.ways and not step.at_leader
+        has_leader = bool(situation.leader) and situation.is_well
+        return is_possible and has_leader and bool(self.tried[name_of(step)])
 
     def _extended(self, path: _Path, step: Step) -> _Path:
         weights, worth = combinations(path.end, step), path.worth
@@ -263,11 +272,15 @@ def _outline(situation: Situation) -> object:
         if node is None:
             return None
         order = tuple(node.left > one.left for one in absent if node.back > one.left)
-        return order, node.led and bool(order), node.is_catching_up and node.missed, node.had_error
+        has_diverged = node.has_diverged and bool(order)
+        return order, has_diverged, node.is_catching_up and node.missed, node.had_error
 
     leader = situation.node(situation.leader) if situation.leader else None
     return (
-        tuple((node.away in ALONE, node.led, node.has_tail, node.missed) for node in absent),
+        tuple(
+            (node.away in ALONE, node.led, node.has_diverged, node.has_tail, node.missed)
+            for node in absent
+        ),
         past(leader),
         past(situation.returned),
         any(node.had_error for node in situation.nodes),

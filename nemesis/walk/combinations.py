@@ -12,12 +12,14 @@ PREPARED = 3
 """The weight of a combination for which other steps must come first. The others have 1."""
 RELAYED = 6
 """The weight of a catch-up from a leader that has just caught up itself. It takes five steps."""
-ACROSS_A_GAP = 24
+ACROSS_A_GAP = 48
 """It replaces that weight if the returning node needs the very entries that the leader had missed.
 
-That is so if it has left first, and has missed too little for a snapshot. The weight counts half
-unless the leader had led before, because only then did its catch-up have to replace entries.
+That is so if it has left first, and has missed too little for a snapshot. The leader's log must
+have diverged, because only then did its catch-up have to replace entries.
 """
+INTERRUPTED = 12
+"""The weight of an election during a change of the members. It takes as long as several steps."""
 FEW_STEPS = 4
 """After more steps, even a quiet walk has written more than a few times."""
 _CATCH_UPS = {MANY: PREPARED, FORGOTTEN: 2 * PREPARED}
@@ -35,6 +37,8 @@ def combinations(situation: Situation, step: Step) -> dict[str, int]:
     if node is None:
         missed = sorted({absent.missed for absent in situation.absent}) or ["nothing"]
         return {name: 1, f"{step.kind}: others have missed {missed[-1]}": 1}
+    if step.is_interrupted:
+        return {name: 1, f"{step.kind}: the change of the members is {step.tail}": INTERRUPTED}
     if step.kind == "return":
         return {name: 1, **_of_return(situation, node, step)}
     state, need = _state(situation, node), _need(situation.spare)
@@ -66,10 +70,10 @@ def _of_return(situation: Situation, node: Node, step: Step) -> dict[str, int]:
         order = "later" if has_left_first else "earlier"
         is_few = node.missed == FEW and step.number - node.left <= FEW_STEPS
         amount = FEW if is_few else "more"
-        source = f"{_past(leader)} that left {order} and now leads"
-        weight = RELAYED
-        if has_left_first and is_few:
-            weight = ACROSS_A_GAP if leader.led else ACROSS_A_GAP // 2
+        log = "a diverged log" if leader.has_diverged else "a short log"
+        source = f"a node that left {order} with {log} and now leads"
+        is_across = has_left_first and is_few and leader.has_diverged
+        weight = ACROSS_A_GAP if is_across else RELAYED
         found[f"return: {past} that missed {amount}, to {source}"] = weight
     return found
 

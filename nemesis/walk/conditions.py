@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from itertools import count
+from itertools import count, islice
 from pathlib import Path
+from statistics import median_low
 
 from harness.analysis.exits import Exited
 from harness.analysis.restarts import START_PAUSE_S, STARTS, Serving, bring_all_back
@@ -33,6 +34,9 @@ POLL_S = 0.02
 ASK_S = (0.08, 0.3, 1.0)
 """The time limits for statuses. The first is short, because an absent node uses it up."""
 READ_S = 3.0
+HOP_S, LONGEST_HOP_S = 0.04, 0.2
+"""The limits of the time that a leader gets to store a write, and to send it to a follower."""
+RECENT_WRITES = 9
 
 
 class Conditions:
@@ -66,6 +70,13 @@ class Conditions:
     def can_be_quiet(self) -> bool:
         """Whether the walk's own calls can show its conditions without the usual clients."""
         return self._calls is not None and self._calls.can_read
+
+    @property
+    def hop_s(self) -> float:
+        """How long a write needs to reach a follower. It follows the speed of the servers."""
+        writes = islice(self._seen.acknowledged(self._context.cluster.nodes, 0), RECENT_WRITES)
+        taken_s = [(write.end - write.start) / SECOND for write in writes if write.end]
+        return min(LONGEST_HOP_S, max(HOP_S, 2 * median_low(taken_s or [0])))
 
     def set_quiet(self, *, is_quiet: bool) -> None:
         """Lets the usual clients wait or continue."""

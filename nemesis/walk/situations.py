@@ -41,7 +41,8 @@ class Node(NamedTuple):
         away: the way in which it has left. Empty if it is present.
         step, left, back: the last step about it, its last leave and its last return.
         led, missed: whether it led when it last left, and what it missed then.
-        has_tail: whether it has left with many writes that no other node got.
+        has_diverged: whether it has left with a write that no other node got.
+        has_tail: whether it has left with many such writes.
         had_error: whether its server has survived a disk error, and has not restarted since.
         was_emptied: whether it has lost its disk as a member, and no write has needed it since.
     """
@@ -53,6 +54,7 @@ class Node(NamedTuple):
     back: int = 0
     led: bool = False
     missed: str = USUAL
+    has_diverged: bool = False
     has_tail: bool = False
     is_catching_up: bool = False
     had_error: bool = False
@@ -242,6 +244,7 @@ def after(situation: Situation, step: Step) -> Situation:
             left=step.number,
             led=has_led,
             missed=FEW if step.quiet or situation.is_quiet else USUAL,
+            has_diverged=has_led and (step.tail == "unsent" or step.way in (CUT, RESET)),
             has_tail=has_led and step.tail == "unsent",
             had_error=node.had_error and step.way not in ENDS,
             was_emptied=node.was_emptied or step.way == EMPTY,
@@ -254,6 +257,8 @@ def after(situation: Situation, step: Step) -> Situation:
         node = node._replace(had_error=True)
     elif step.kind == "transfer":
         leader = node.name
+    if step.is_interrupted:
+        leader = ""
     is_elected = situation.is_elected or leader != situation.leader
     return situation.changed([node])._replace(leader=leader, is_elected=is_elected)
 

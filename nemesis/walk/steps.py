@@ -30,6 +30,8 @@ CUTS = (CUT, RESET, *PARTIAL)
 ENDS = (STOP, KILL, POWER)
 ALONE = (REMOVE, REPLACE, EMPTY)
 """A node leaves in these ways only if all others are well, and none may follow it."""
+CHANGES = (REMOVE, REPLACE)
+"""These ways change the members."""
 DISK_ERRORS = ("io-error", "full", "lost-sync")
 
 Tail = Literal["", "acknowledged", "unanswered", "unsent"]
@@ -39,6 +41,8 @@ Tail = Literal["", "acknowledged", "unanswered", "unsent"]
 - ``unanswered``: the followers get them, but their answers arrive only much later.
 - ``unsent``: only the leader stores them, so its log may be the longest when it returns.
 """
+INTERRUPTING: tuple[Tail, ...] = ("unanswered", "unsent")
+"""A change of the members can be such a last write. Its leader is then cut off for a moment."""
 
 
 class Way(NamedTuple):
@@ -86,7 +90,8 @@ class Step:
         at_leader: whether it is about the leader.
         node_of: the earlier step about the same node. Without one, any follower will do.
         heir: if the leader leaves, the earlier step about the node that should lead next.
-        tail: if the leader leaves without an heir, what becomes of its last writes.
+        tail: if the leader leaves without an heir, what becomes of its last writes. If a follower
+            is removed or added, what becomes of the first request for this change.
         action: the name of the action.
         port: the only port that is cut, if that is the way.
         quiet: whether the usual clients wait until the node is back, so that it misses few writes.
@@ -110,6 +115,11 @@ class Step:
     def means(self) -> str:
         """What a walk stops using if it has no effect: an action, a port or a way."""
         return self.action or (f"{self.way} {self.port}" if self.port else self.way)
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether the leader is cut off during a change of the members."""
+        return self.way in CHANGES and self.tail in INTERRUPTING
 
     @property
     def words(self) -> str:

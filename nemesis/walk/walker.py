@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Any, cast
 
 from harness.core.fault_names import parse_fault
 from harness.core.faults import FaultRecord
 from harness.core.protocols import Fault, FaultContext, Parts
+from harness.core.tasks import cancel_all
 from harness.core.units import SECOND
 from harness.core.walks import LIKE, Scene
 from harness.nemesis.action import ActionFault
-from harness.nemesis.faults import in_state, until
-from harness.nemesis.membership import MembersFault
+from harness.nemesis.faults import REFUSED, in_state, until
+from harness.nemesis.membership import MembersFault, Request
 from harness.nemesis.ports import AtPort
 from harness.nemesis.snapshot import SnapshotFault
 from harness.nemesis.transfer import TransferFault
-from harness.nemesis.walk.absence import Absence, DiskError
+from harness.nemesis.walk.absence import Absence, DiskError, Interruption
 from harness.nemesis.walk.choice import Durations
 from harness.nemesis.walk.combinations import combinations
 from harness.nemesis.walk.conditions import ASK_S, Conditions
@@ -31,12 +35,12 @@ from harness.nemesis.walk.situations import (
 )
 from harness.nemesis.walk.steps import (
     BRIDGE,
+    CHANGES,
     COMPACT,
+    CUT,
     CUTS,
     KILL,
     PARTIAL,
-    REMOVE,
-    REPLACE,
     WAYS,
     Step,
 )
@@ -44,6 +48,8 @@ from harness.nemesis.walk.steps import (
 OPERATOR_S = 3.0
 """How long a step repeats a request that the system refuses."""
 MEMBERS_S = 20.0
+INTERRUPT_S = 6.0
+"""How long a leader is cut off at most during a change of the members."""
 AFTER_ERROR_S = 3.0
 """A server may stop serving after a disk error. It is restarted after this time."""
 FIRST_WAIT_S = 8.0
@@ -89,6 +95,7 @@ class Walker:
         self.settled = 0
         self.obstacle = ""
         self._absences: dict[str, FaultRecord] = {}
+        self._change: MembersFault | None = None
         self._unread: dict[str, int] = {}
         """For each node that has returned and was not read since, when it had left."""
         self._patience_s = max(FIRST_WAIT_S, FIRST_WAIT_SHARE * duration_s)
@@ -153,7 +160,7 @@ class Walker:
         if step.kind == "leave":
             return await self._leave(step, node.name)
         if step.kind == "return":
-            return await self._return(node)
+            return await self._return(step, node)
         fault: Fault
         if step.kind == "fail disk":
             fault = DiskError(
@@ -207,9 +214,10 @@ class Walker:
         )
         if step.port:
             fault = AtPort(fault, step.port, limit_s=0)
-        if step.way in (REMOVE, REPLACE):
-            fault = MembersFault(how=cast(Any, step.way), who="one", order=(node,))
-        record = await self._begin(step, fault, MEMBERS_S)
+        if step.way in CHANGES:
+            fault = self._change = MembersFault(how=cast(Any, step.way), who="one", order=(node,))
+        with self._interrupting(step, node):
+            record = await self._begin(step, fault, MEMBERS_S)
         if record.began_ns is None:
             await self._end(step, record)
             self._said.append(f"The step had no effect: {self.failed[-1][1]}.")
@@ -217,7 +225,7 @@ class Walker:
         self._absences[node] = record
         if heir:
             self._said.append(f"Only {heir.name} got the last writes.")
-        elif step.tail:
+        elif step.tail and not step.is_interrupted:
             self._said.append(TAILS[step.tail].format(node))
         if node == leader:
             self._said.append(f"{node} led, and {step.words}.")
@@ -229,13 +237,70 @@ class Walker:
             self._said.append("No majority was left.")
         return True
 
-    async def _return(self, node: Node) -> bool:
+    async def _return(self, step: Step, node: Node) -> bool:
         record = self._absences.pop(node.name)
         self._unread.setdefault(node.name, record.asked_ns)
         self._conditions.read((node.name,))  # This read meets its first moment.
-        await self._end(next(step for step in self.taken if step.number == node.left), record)
+        with self._interrupting(step, node.name):
+            await self._end(next(left for left in self.taken if left.number == node.left), record)
         self._said.append(f"{node.name} returned.")
         return True
+
+    @contextmanager
+    def _interrupting(self, step: Step, node: str) -> Iterator[None]:
+        """Lets the step interrupt the change of the members that the block makes."""
+        if self._change and step.is_interrupted and self.situation.leader not in ("", node):
+            self._change.interrupt = partial(self._interrupt, step, node)
+        try:
+            yield
+        finally:
+            if self._change:
+                self._change.interrupt = None
+
+    async def _interrupt(self, step: Step, node: str, request: Request) -> None:
+        """Cuts the leader off, makes the request, and restores the links after an election.
+
+        A node that joins keeps its links, so that it can begin to catch up.
+        """
+        conditions, leader = self._conditions, self.situation.leader
+        is_added = step.kind == "return"
+        others = [name for name in self._present if name != leader]
+
+        async def ask() -> None:
+            with suppress(*REFUSED):
+                await request()
+
+        async def is_deposed() -> bool:
+            if self.situation.spare > 0:
+                return bool(await conditions.leader(others, ASK_S[1:2]))
+            return await conditions.leader(self._present, ASK_S[1:]) != leader
+
+        async def has_rival() -> bool:
+            return all([await conditions.leader(nodes, ASK_S[1:2]) for nodes in ([leader], others)])
+
+        cut = replace(step, way=CUT)
+        fault = Interruption(
+            nodes=(leader,),
+            way=CUT,
+            calls=conditions,
+            writer=leader,
+            leader=leader,
+            tail=step.tail,
+            bridge=node if is_added else "",
+        )
+        record = await self._begin(cut, fault, OPERATOR_S)
+        asking = asyncio.create_task(ask())
+        try:
+            await until(is_deposed, INTERRUPT_S)
+            if await self._end(cut, record):
+                words = "got no answers" if step.tail == "unanswered" else "was cut off"
+                change = "add" if is_added else "remove"
+                self._said.append(f"{leader} led, and {words} when it was to {change} {node}.")
+            # The next request must not go to a leader that has not heard of its successor.
+            await until(has_rival, LATER_WAIT_S, none=True)
+            await asking
+        finally:
+            await cancel_all([asking])
 
     async def _restart(self, step: Step) -> bool:
         nodes = tuple(self._present)

@@ -131,6 +131,24 @@ def test_a_bridge_cuts_a_follower_only_from_the_leader(tmp_path):
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
 
 
+@pytest.mark.parametrize("way", ["remove", "replace"])
+@pytest.mark.parametrize("tail", ["unsent", "unanswered"])
+def test_a_leader_is_deposed_during_a_change_of_the_members(tmp_path, way, tail):
+    leave, back = away(way, 1, tail=tail)
+    record = walked(tmp_path, [leave, replace(back, tail=tail)], nodes=5)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    assert all(part.proven and part.undone for part in parts(record))
+    (change,) = (part for part in parts(record) if part.resolved[LIKE] == "membership")
+    cuts = [part for part in parts(record) if part is not change]
+    assert [cut.began_ns < change.began_ns for cut in cuts] == [True, False]
+    assert change.healing_ns <= cuts[1].began_ns < change.ended_ns
+    for cut, scene in zip(cuts, story_of(record.faults), strict=True):
+        (leader,) = cut.resolved["groups"][0]
+        senders = {sender for span in cut.lasting(Effect.CUT) for sender, _ in span.links}
+        assert (leader in senders) == (tail == "unsent")
+        assert scene.roles[leader] == "follower"
+
+
 def test_an_early_step_hits_a_node_that_catches_up(tmp_path):
     leave, back = away("kill", 1)
     steps = [leave, replace(back, early=10), *away("power", 3, node_of=2)]

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import dataclass, field
+from itertools import product
 from random import Random
 
 import pytest
@@ -90,7 +91,16 @@ def test_every_way_is_tried_within_forty_steps(seed):
 def test_five_nodes_catch_up_across_the_gap_of_a_new_leader():
     tried = walk(1, 5, NETWORK, 80).tried
     across = [name for name in tried if "few writes, to" in name and "left later" in name]
-    assert len(across) == 4  # Each of the two nodes has led before, or not.
+    diverged = [name for name in across if "diverged" in name]
+    assert len(diverged) == 2 < len(across)  # The returning node has led before, or not.
+    assert all(tried[name] >= 2 for name in diverged)
+
+
+def test_only_a_leader_that_leaves_with_its_own_writes_has_diverged():
+    situation = Situation(tuple(map(Node, ("n1", "n2", "n3"))), "n1")
+    for way, tail, at_leader in product(("cut", "pause"), ("", "unsent"), (True, False)):
+        (node,) = after(situation, Step("leave", way, at_leader, tail=tail, number=1)).absent
+        assert node.has_diverged == (at_leader and (way, tail) != ("pause", ""))
 
 
 def test_steps_hit_nodes_that_have_not_settled():
@@ -98,6 +108,13 @@ def test_steps_hit_nodes_that_have_not_settled():
     for state in ("just elected", "serves a catch-up", "catches up", "after a disk error"):
         assert any(state in name and name.startswith("leave") for name in tried), state
     assert any("catches up on many writes and a restart" in name for name in tried)
+
+
+def test_removals_and_returns_are_interrupted_in_both_ways():
+    steps = [step for step, _, _ in walk(1, 3, ["cut", "remove"], 60).steps]
+    changes = {(step.kind, step.tail) for step in steps if step.is_interrupted}
+    assert changes == {*product(("leave", "return"), ("unanswered", "unsent"))}
+    assert not any(step.is_interrupted and step.at_leader for step in steps)
 
 
 def test_a_slow_way_gets_fewer_steps():
