@@ -23,6 +23,8 @@ SHORTEST_S = 0.2
 """The kernel's counters are too coarse for a shorter period."""
 SMOOTHING_S = 1.5
 """The time constant of the averages."""
+PAUSES_S = 20.0
+"""That of the averages for runs whose load has long pauses, such as the elections in a walk."""
 BACK_OFF = 0.75
 """Each run that has lost its verdict in an overload multiplies the targets by this factor.
 
@@ -85,23 +87,41 @@ def _groups(root: Path) -> Iterator[Path]:
 
 
 @dataclass(slots=True)
-class Headroom:
+class _Averages:
     """Averages of the machine's load, and of the number of runs that cause it."""
+
+    smoothing_s: float
+    load: float = 0.0
+    runs: float = 0.0
+
+    def add(self, load: float, runs: int, passed_s: float) -> None:
+        weight = 1 - exp(-passed_s / self.smoothing_s)
+        self.load += weight * (load - self.load)
+        self.runs += weight * (runs - self.runs)
+
+    def fitting(self, target: float) -> float:
+        return self.runs * target / self.load if self.load > 0 else inf
+
+
+@dataclass(slots=True)
+class Headroom:
+    """Estimates from the load so far how many runs fit."""
 
     measure: Callable[[], Usage | None] = usage
     _first: Usage | None = field(init=False)
     _last: Usage | None = field(init=False)
-    _load: float = 0.0
-    _runs: float = 0.0
+    _recent: _Averages = field(default_factory=lambda: _Averages(SMOOTHING_S))
+    _longer: _Averages = field(default_factory=lambda: _Averages(PAUSES_S))
     _target: float = 1.0
 
     def __post_init__(self) -> None:
         self._first = self._last = self.measure()
 
-    def runs_that_fit(self, loading: int) -> int:
+    def runs_that_fit(self, loading: int, *, has_pauses: bool = False) -> int:
         """How many runs may take place, if the clients of ``loading`` runs have begun.
 
         The number grows step by step, because each step shows the cost of runs only after a while.
+        With ``has_pauses``, a few idle seconds are no reason for another run.
         """
         first, last, now = self._first, self._last, self.measure()
         if not (first and last and now):
@@ -109,11 +129,13 @@ class Headroom:
         if (passed_s := now.at_s - last.at_s) >= SHORTEST_S:
             used_s = max(new - old for new, old in zip(now.used_s, last.used_s, strict=False))
             memory = (1 - now.free_bytes / max(1, first.free_bytes)) / MEMORY
-            weight, self._last = 1 - exp(-passed_s / SMOOTHING_S), now
-            self._load += weight * (max(used_s / passed_s, memory) - self._load)
-            self._runs += weight * (loading - self._runs)
-        fitting = self._runs * self._target / self._load if self._load > 0 else inf
-        return max(1, int(min(fitting, 2 * self._runs + 1)))
+            self._last = now
+            for averages in (self._recent, self._longer):
+                averages.add(max(used_s / passed_s, memory), loading, passed_s)
+        fitting = min(self._recent.fitting(self._target), 2 * self._recent.runs + 1)
+        if has_pauses:
+            fitting = min(fitting, self._longer.fitting(self._target))
+        return max(1, int(fitting))
 
     def learn(self, *, overloaded: bool) -> None:
         """Lowers the targets after an overload. Runs without one slowly restore them."""

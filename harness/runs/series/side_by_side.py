@@ -12,6 +12,7 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from operator import attrgetter
 
+from harness.core.fault_names import parse_fault
 from harness.core.plan import VM, RunSpec
 from harness.core.processors import cores
 from harness.core.verdict import ExitCode
@@ -19,6 +20,7 @@ from harness.runs.plan.system import System
 from harness.runs.series.driver import POLL_S, Executor
 from harness.runs.series.headroom import Headroom
 from harness.runs.series.job import Job
+from harness.runs.series.repertoire import WALK
 from harness.runs.series.worker_pool import InProcess, Started
 from harness.runs.sharing import shared_by_options, written_outside
 from harness.runs.workers import Workers, result_of
@@ -107,7 +109,9 @@ class SideBySide:
 
     def _can_add(self) -> bool:
         running = self._running().values()
-        fitting = self.headroom.runs_that_fit(sum(run.has_load for run in running))
+        families = {parse_fault(name).family for run in running for name in run.spec.nemeses}
+        loading = sum(run.has_load for run in running)
+        fitting = self.headroom.runs_that_fit(loading, has_pauses=WALK in families)
         return len(running) < (self.jobs or min(fitting, MOST_PER_CORE * cores())) and all(
             run.spec.runtime == VM
             or (_system(run.spec) in self._started and not self._needs_machine(run))

@@ -33,6 +33,16 @@ def test_runs_begin_with_one_and_fill_the_machine_without_exceeding_it(cost):
     assert max(numbers) <= max(1, 1 / cost + 1e-6) and numbers[-1] >= 1 / cost - 1 - 1e-6
 
 
+@pytest.mark.parametrize("has_pauses", [False, True])
+def test_a_pause_of_a_walk_adds_no_run(has_pauses):
+    machine, numbers = Machine(), []
+    for quarter in range(400):
+        machine.now += 0.25
+        machine.used += 0.25 * (0.9 if quarter % 48 < 32 else 0.05)  # 8 s of work, 4 s of rest
+        numbers.append(machine.headroom.runs_that_fit(1, has_pauses=has_pauses))
+    assert (max(numbers) == 1) == has_pauses
+
+
 def test_other_programs_memory_and_overloads_take_room():
     machine = Machine()
     assert machine.runs_over_time(0.11)[-1] == 9
