@@ -24,7 +24,7 @@ def blocks(title: str) -> list[str]:
 
 def test_a_nemesis(tmp_path: Path) -> None:
     assert harness_process("new", "nemesis", "stutter", cwd=tmp_path).returncode == 0
-    (shown,) = blocks("A nemesis")
+    shown, _ = blocks("A nemesis")
     command = shown.split()[1:]
     done = harness_process(*command, "--seed", "1", "--time-limit", "20", cwd=tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -34,6 +34,9 @@ def test_a_nemesis(tmp_path: Path) -> None:
     assert all(it["healed"]["words"] == "all run" for it in ended)
     report = next((tmp_path / "runs").glob("*/*/report.html")).read_text()
     assert 'class="tint process"' in report
+    (more,) = re.findall(r"Add `(--bug .*?)`", PAGE)
+    found = harness_process(*command, *more.split(), cwd=tmp_path)
+    assert found.returncode == 1 and "raft returned old data" in found.stdout
 
 
 @pytest.mark.soak
