@@ -72,7 +72,10 @@ class Absence:
             if not self.tail:
                 await self._call(HOP_S / 8)
             await on_all(partial(self._stop, context), self.nodes, "not stopped")
-            await self._heal(context)
+            if self.way == PAUSE and self._links:
+                await self._cut(context, self._links)
+            else:
+                await self._heal(context)
         words = f"{' '.join(self.nodes)} {WAYS[self.way].words}"
         if self.leader in self.nodes:
             words += f" (leader was {self.leader})"
@@ -177,15 +180,24 @@ class Absence:
     async def end(self, context: FaultContext) -> Proof:
         """Does not wait for the nodes, because the next step may be meant to hit their return."""
         processes = context.cluster.processes
+        if self.way == PAUSE:
+            return await self._resume(context)
         await self._heal(context)
         if self.way in CUTS:
             return Proof(True, "the links were restored")
-        if self.way == PAUSE:
-            resume = partial(let_go, context, PAUSED, processes.resume)
-            await on_all(resume, self.nodes, "not resumed")
-            return Proof(True, "resumed")
         await on_all(partial(let_go, context, DOWN, processes.start), self.nodes, "not restarted")
         return Proof(True, "restarted")
+
+    async def _resume(self, context: FaultContext) -> Proof:
+        """A leader whose links were cut meets the waiting reads before it hears of a successor."""
+        resume = partial(let_go, context, PAUSED, context.cluster.processes.resume)
+        try:
+            await on_all(resume, self.nodes, "not resumed")
+            if self._links:
+                await asyncio.sleep(self.calls.hop_s)
+        finally:
+            await self._heal(context)
+        return Proof(True, "resumed")
 
 
 @dataclass(kw_only=True)

@@ -108,6 +108,18 @@ def test_a_leader_leaves_with_writes_that_it_cannot_commit(tmp_path, way, tail):
     assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
 
 
+def test_a_paused_leader_gets_a_read_before_it_hears_of_its_successor(tmp_path):
+    steps = away("pause", 1, at_leader=True, quiet=True, tail="unanswered")
+    record = walked(tmp_path, steps)
+    assert record.ending.exit_code is ExitCode.VALID, record.ending.sentence
+    (part,) = parts(record)
+    (paused,) = part.lasting(Effect.PAUSED)
+    assert max(cut.end_ns for cut in part.lasting(Effect.CUT)) > paused.end_ns
+    plan = with_steps(planned(bug="local-read-leader"), steps)
+    flawed = run_quietly(prepare_again(replace(plan, checkers=("linearizable",))), tmp_path)
+    assert flawed.ending.exit_code is ExitCode.VIOLATION
+
+
 def test_a_leader_leaves_just_after_an_answer_and_the_election_is_read(tmp_path):
     record = walked(tmp_path, away("pause", 1, at_leader=True, quiet=True, tail="acknowledged"))
     (part,) = parts(record)
