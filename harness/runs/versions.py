@@ -10,6 +10,7 @@ from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 
 from harness import __version__
+from harness.core.dry_run import skips
 from harness.core.sources import sources
 
 DECISIVE = ("quorum-harness", "code", "python", "msgspec")
@@ -23,7 +24,7 @@ def versions() -> dict[str, str]:
     """The versions of the harness, Python, the kernel and important packages."""
     named = {
         "quorum-harness": __version__,
-        "code": code(),
+        "code": "" if skips("") else code(),  # A dry run stores no plan.
         "python": platform.python_version(),
         "kernel": platform.release(),
         "machine": platform.machine(),

@@ -22,7 +22,7 @@ from typing import Any, TypeAlias
 from harness.core.children import last_lines
 from harness.core.compose_paths import first_path, split_paths, with_override
 from harness.core.depth import TOO_DEEP, not_too_deep
-from harness.core.dry_run import skips
+from harness.core.dry_run import asked_once, skips
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.runtime.docker.compose_nodes import is_active
 from harness.runtime.docker.compose_services import with_replicas
@@ -122,7 +122,8 @@ def read(option: str, nodes: Collection[str] = ()) -> File:
 
 def _config(options: Sequence[str], source: str) -> File:
     """The output of ``docker compose config``. Errors name ``source``."""
-    ended = run([*command(), *options, "config"], _READ_S)
+    argv = (*command(), *options, "config")
+    ended = asked_once(argv, lambda: run([*argv], _READ_S))
     if ended.returncode != 0:
         # Compose 1 is written in Python.
         reason = TOO_DEEP if "RecursionError" in ended.stderr else error_in(ended.stderr)
