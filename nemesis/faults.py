@@ -31,14 +31,17 @@ REFUSED = (HarnessError, OSError, TimeoutError)
 def read(spec: FaultSpec, kind: type[Fault]) -> Fault:
     """Creates a fault of class ``kind`` from planned parameters.
 
-    If the class has a field ``kind``, it gets the name of the nemesis. Parameters without a field
-    are ignored.
+    If the class has a field ``kind``, it gets the name of the nemesis. Fields ``for_ms`` and
+    ``is_scripted`` get those of ``spec``, unless the nemesis has drawn parameters with these names.
+    Parameters without a field are ignored.
 
     Raises:
         UsageError: a parameter is missing or has the wrong type.
     """
+    chosen = {"for_ms": spec.for_ms, "is_scripted": spec.is_scripted}
+    offered = {name: value for name, value in chosen.items() if value}
     try:
-        return msgspec.convert({"kind": spec.kind, **spec.params}, kind)
+        return msgspec.convert({"kind": spec.kind, **offered, **spec.params}, kind)
     except msgspec.ValidationError as error:
         raise UsageError(f"fault {spec.kind}: {error}") from error
 

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from harness.core.cluster import Link, LinkBehaviour, LinkCounts, NetworkControl
 from harness.core.cluster.network import PORTS, SeesPorts, at_port
-from harness.core.fault_values import FOR_MS, Amount, FaultValue
+from harness.core.fault_values import Amount, FaultValue
 from harness.core.faults import Effect, FaultSpec, Proof
 from harness.core.protocols import Fault, FaultContext, Resolved
 from harness.core.traits import FaultTraits
@@ -140,5 +140,5 @@ async def used_ports(context: FaultContext, listen_s: float = 0) -> list[int]:
 def at_its_port(fault: Fault, spec: FaultSpec) -> Fault:
     """The fault, limited to the port in its parameters if they have one."""
     port = spec.params.get(PORT.parameter)
-    limit_s = 0 if FOR_MS in spec.params else PACKET_LIMIT_S
+    limit_s = 0 if spec.for_ms else PACKET_LIMIT_S
     return AtPort(fault, port, limit_s) if isinstance(port, int) else fault

@@ -14,9 +14,6 @@ from typing import Protocol
 
 from harness.core.values import Value
 
-FOR_MS = "for_ms"
-"""The parameter of ``for``. A fault that has it lasts exactly as long as its step in the plan."""
-
 
 class Unit(Protocol):
     """How a value is written."""
@@ -114,4 +111,5 @@ class FaultValue:
     needs: str = ""
 
 
-FOR = FaultValue("how long each fault lasts", milliseconds(1, DAY_MS), "10s", FOR_MS)
+FOR = FaultValue("how long each fault lasts", milliseconds(1, DAY_MS), "10s", "for=")
+"""It becomes ``FaultSpec.for_ms``. Its key is no identifier, so no field of a fault has it."""

@@ -27,12 +27,16 @@ class FaultSpec:
     Attributes:
         aim: a service, a node or a link, as after the ``@`` in ``partition@api/db``.
         only_if: the run skips the fault unless these conditions of :mod:`harness.core.aims` hold.
+        for_ms: the user's ``for=``, or 0. A fault that has it lasts exactly as long as its step.
+        is_scripted: whether a test has injected the fault.
     """
 
     kind: str
     params: Mapping[str, Value] = field(default_factory=dict)
     aim: str = field(default="", kw_only=True, repr=False)
     only_if: tuple[str, ...] = field(default=(), kw_only=True, repr=False)
+    for_ms: int = field(default=0, kw_only=True, repr=False)
+    is_scripted: bool = field(default=False, kw_only=True, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

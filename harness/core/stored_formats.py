@@ -9,6 +9,7 @@ a suite has already tried.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -24,11 +25,13 @@ class StoredFormat:
         converters: a function for each older version that needs one. It takes data of that version
             and returns data of the next version.
         needs_version: whether data must have the version. If not, older harnesses can read it.
+        complete: adds the fields that older data of the same version implies.
     """
 
     version: int = 1
     converters: Mapping[int, Callable[[Any], Any]] = field(default_factory=dict)
     needs_version: Callable[[Any], bool] = lambda _: True
+    complete: Callable[[Any], Any] = lambda data: data
 
     def check(self, version: Any, where: str) -> None:
         """Raises an error if this harness cannot read data of this version.
@@ -56,7 +59,18 @@ class StoredFormat:
                 data = self.converters[step](data) if step in self.converters else data
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise FormatError(f"{where}: expected data of version {version}: {error!r}") from error
-        return data
+        return self.complete(data)
+
+
+def _add_durations(plan: Any) -> Any:
+    """Release 0.5.0 kept ``for=`` among the parameters. Before it, only plug-ins used the name."""
+    with suppress(AttributeError, LookupError, TypeError):  # The decoder names the damaged field.
+        # The plan of a test has no versions. Releases 0.2.0 and 0.3.0 call themselves 0.1.0.
+        if plan.get("versions", {}).get("quorum-harness") not in ("0.1.0", "0.4.0"):
+            for fault in (step["fault"] for step in plan["schedule"]):
+                if type(for_ms := fault.get("params", {}).get("for_ms")) is int:
+                    fault.setdefault("for_ms", for_ms)
+    return plan
 
 
 def _add_causes(db: Any) -> Any:
@@ -79,7 +93,9 @@ def _add_coverage(db: Any) -> Any:
 
 
 STORED = {
-    "plan.json": StoredFormat(2, needs_version=lambda plan: len(plan["spec"]["services"]) > 1),
+    "plan.json": StoredFormat(
+        2, needs_version=lambda plan: len(plan["spec"]["services"]) > 1, complete=_add_durations
+    ),
     "meta.json": StoredFormat(),
     "history.jsonl": StoredFormat(),
     "faults.jsonl": StoredFormat(),

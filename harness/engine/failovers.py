@@ -17,7 +17,6 @@ from typing import Any
 from harness.analysis.reachability import spared_majority
 from harness.core.aims import takes_turns
 from harness.core.fault_names import parse_fault
-from harness.core.fault_values import FOR_MS
 from harness.core.faults import FaultRecord, FaultSpec, FaultStep
 from harness.core.observations import Observations, is_acknowledged
 from harness.core.operations import Operation
@@ -83,6 +82,8 @@ def _aimed(step: FaultStep, fault: FaultRecord | None, plan: Plan) -> FaultStep:
     """Lets a planned fault aim at the points that it has visited."""
     if not (fault and (steps := fault.took_effect.figures.get(STEPS))):
         return step
+    if not isinstance(steps, tuple) or not isinstance(step.fault.params.get(STEPS, ()), tuple):
+        return step  # A plug-in has a figure or a parameter of its own with this name.
     params = {**step.fault.params, STEPS: steps}
     if plan.simulated and STORY in fault.took_effect.figures and STEPS not in step.fault.params:
         params[AS_CHOSEN] = True  # The proof of a walk is a part of the run's digest.
@@ -190,7 +191,7 @@ class AdaptiveSchedule:
         them. For example, a node then stays cut off while the others restart and accept writes.
         """
         first, *others = period
-        if FOR_MS in first.fault.params:  # The user has chosen its duration, so nothing waits.
+        if first.fault.for_ms:  # The user has chosen its duration, so nothing waits.
             async with asyncio.TaskGroup() as group:
                 for step in shifted(period, at_ns - first.at_ns):
                     group.create_task(self.inject(step, None))

@@ -20,7 +20,6 @@ from harness.core.cluster import Cluster, CountsTraffic, Link, Supervised
 from harness.core.effects import EffectLog
 from harness.core.errors import HarnessError, LoadOver
 from harness.core.events import StepTaken
-from harness.core.fault_values import FOR_MS
 from harness.core.faults import (
     PART_OF,
     TOO_LATE,
@@ -261,7 +260,7 @@ class Injector:
                 return
             if isinstance(fault, HasParts):
                 await self._with_parts(step, fault, active.context)
-            elif FOR_MS in step.fault.params:
+            elif step.fault.for_ms:
                 # The fault is still in force while it proves its effect.
                 proof_s = FaultTraits.of(fault).proof_s
                 await self._pause(self._rest_s(step, active.record) - proof_s)
@@ -343,7 +342,7 @@ class Injector:
             if has_begun:
                 self._extra.fault_ending(active.record)
                 proof = self.aiming.unless_idle(await self._prove(fault, context), context)
-                if FOR_MS in step.fault.params and PART_OF not in facts:
+                if step.fault.for_ms and PART_OF not in facts:
                     proof = await self._for_its_time(step, active.record, proof)
                 proof = unless_contradicted(proof, self.journal.operations, since_ns, self.cluster)
                 active.record = replace(active.record, bit=proof)

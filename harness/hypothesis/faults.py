@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.fault_names import fault_id, parse_fault
-from harness.core.fault_values import FOR_MS
+from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec, node_names
@@ -159,7 +159,7 @@ def kinds_of(name: str) -> tuple[Kind, ...]:
     parts = parse_fault(fault_id(name))
     family, nemesis = parts.family, make_nemeses((str(parts),))[parts.family]
     variant, given = parse_values(parts, nemesis)
-    if FOR_MS in given:
+    if FOR.parameter in given:
         raise UsageError(f"{name}: Hypothesis chooses how long a fault lasts. Remove for=.")
     usual = (it for it in nemesis.variants if not nemesis.variants[it].by_name)
     return tuple(Kind(family, nemesis, it, given) for it in ((variant,) if variant else usual))

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import combinations
 from random import Random
+from typing import cast
 
 from harness.core.aims import (
     CALLED,
@@ -23,6 +24,7 @@ from harness.core.aims import (
 )
 from harness.core.errors import UsageError
 from harness.core.fault_names import FaultName, fault_name, parse_fault
+from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
 from harness.core.nemesis_values import parse_values
 from harness.core.plan import RunSpec
@@ -92,15 +94,18 @@ def plan_aimed(
 
 def _at_named_nodes(step: FaultStep, who: str) -> FaultStep:
     """A drawn selector would leave out named nodes, or wait until one of them is the leader."""
-    if step.fault.params.get("who", "all") == "all":
+    drawn = str(step.fault.params.get("who"))
+    if drawn == "all" or drawn not in WHO:  # A plug-in may give the name another meaning.
         return step
     return replace(step, fault=replace(step.fault, params={**step.fault.params, "who": who}))
 
 
 def with_values(step: FaultStep, nemesis: Nemesis, given: Mapping[str, Value]) -> FaultStep:
     """A planned fault with the parameters that the user has given."""
-    params = NemesisTraits.of(nemesis).with_values(step.fault.params, given)
-    return replace(step, fault=replace(step.fault, params=params))
+    own = dict(given)
+    for_ms = cast(int, own.pop(FOR.parameter, 0))
+    params = NemesisTraits.of(nemesis).with_values(step.fault.params, own)
+    return replace(step, fault=replace(step.fault, params=params, for_ms=for_ms))
 
 
 def conditions(nemesis: Nemesis, variant: str | None = None) -> tuple[str, ...]:

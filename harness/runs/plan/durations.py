@@ -13,7 +13,7 @@ from dataclasses import replace
 from harness.core.aims import takes_turns
 from harness.core.errors import UsageError
 from harness.core.fault_names import fault_name, parse_fault
-from harness.core.fault_values import FOR, FOR_MS
+from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
 from harness.core.periods import FIRST_NS, length_ns, numbered, periods_of, shifted
 from harness.core.plan import RunSpec
@@ -39,7 +39,7 @@ def with_durations(schedule: Sequence[FaultStep], spec: RunSpec) -> tuple[FaultS
     Raises:
         UsageError: a fault is longer than the load.
     """
-    if not any(FOR_MS in step.fault.params for step in schedule):
+    if not any(step.fault.for_ms for step in schedule):
         return tuple(schedule)
     last_ns = round(spec.time_limit_s * SECOND) - SECOND
     due = Counter(parse_fault(name).family for name in spec.nemeses if name not in spec.optional)
@@ -58,7 +58,7 @@ def with_durations(schedule: Sequence[FaultStep], spec: RunSpec) -> tuple[FaultS
 
 
 def _with_duration(step: FaultStep, spec: RunSpec) -> FaultStep:
-    if not isinstance(for_ms := step.fault.params.get(FOR_MS), int):
+    if not (for_ms := step.fault.for_ms):
         return step
     if for_ms * MILLISECOND > spec.time_limit_s * SECOND:
         raise UsageError(

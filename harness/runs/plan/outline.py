@@ -17,7 +17,7 @@ from pathlib import Path
 from harness.core import aims
 from harness.core.cluster import Place
 from harness.core.fault_names import FaultName, fault_name, parse_fault
-from harness.core.fault_values import FOR, FOR_MS
+from harness.core.fault_values import FOR
 from harness.core.faults import FaultStep
 from harness.core.nemesis_values import parse_values, shown_values
 from harness.core.outline import FaultOutline, Launch, NodeOutline, RunOutline
@@ -131,7 +131,7 @@ def _fault(step: FaultStep, run: SystemRun) -> FaultOutline:
     nemesis = run.nemeses[fault.kind]
     names = (name for name in map(parse_fault, spec.nemeses) if name.family == fault.kind)
     named = {parse_values(name, nemesis)[0] for name in names}
-    duration = (f"for={FOR.unit.show(fault.params[FOR_MS])}",) if FOR_MS in fault.params else ()
+    duration = (f"for={FOR.unit.show(fault.for_ms)}",) if fault.for_ms else ()
     # A plan has only parameters. One of them names the variant, unless the variant changes others.
     drawn = [*filter(nemesis.variants.__contains__, map(str, fault.params.values()))]
     variant = (named.pop() if len(named) == 1 else None) or next(iter(drawn), None)

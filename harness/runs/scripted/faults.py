@@ -11,7 +11,7 @@ from harness.core.cluster import Cluster
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.events import FaultChanged, RunEvent
 from harness.core.fault_names import fault_id, fault_name, parse_fault
-from harness.core.fault_values import DAY_MS, FOR_MS
+from harness.core.fault_values import DAY_MS
 from harness.core.faults import FaultRecord, FaultStep
 from harness.core.plan import RunSpec
 from harness.core.protocols import HasParts, Nemesis
@@ -54,7 +54,7 @@ class InjectedFault:
 
     async def wait(self) -> FaultRecord:
         """Like :meth:`end`, but lets a fault with ``for=`` last its time."""
-        if FOR_MS in self._step.fault.params:
+        if self._step.fault.for_ms:
             await asyncio.shield(self._task)
         return await self.end()
 
@@ -123,10 +123,9 @@ class ScriptedFaults:
             raise UsageError(
                 f"{shown} needs the harness's disks. Start the cluster with disks=True."
             )
-        for_ms = step.fault.params.get(FOR_MS)
-        duration_ns = (for_ms if isinstance(for_ms, int) else DAY_MS) * MILLISECOND
+        duration_ns = (step.fault.for_ms or DAY_MS) * MILLISECOND
         prefix = step.id.rstrip("0123456789")
-        scripted = replace(step.fault, params={**step.fault.params, "is_scripted": True})
+        scripted = replace(step.fault, is_scripted=True)
         return nemesis, FaultStep(f"{prefix}{number}", step.at_ns, duration_ns, scripted)
 
     async def end_all(self) -> None:

@@ -384,7 +384,8 @@ def without_node(plan: Plan, node: str) -> Plan:
     schedule = []
     for step in plan.schedule:
         params = {key: _renamed(value, node, names) for key, value in step.fault.params.items()}
-        schedule.append(replace(step, fault=FaultSpec(step.fault.kind, params)))
+        fault = FaultSpec(step.fault.kind, params, for_ms=step.fault.for_ms)
+        schedule.append(replace(step, fault=fault))
     clients = (names.get(name, next_node) for name in _script(plan).clients)
     final = ((names.get(name, next_node), call) for name, call in _script(plan).final)
     spec = plan.spec

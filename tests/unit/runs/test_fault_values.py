@@ -1,5 +1,6 @@
 """The values of faults: their syntax, their plans, and their proofs in the simulation."""
 
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 import pytest
@@ -8,10 +9,13 @@ import harness
 from harness.core.aims import sides_of
 from harness.core.errors import EnvironmentFailure, UsageError
 from harness.core.fault_names import fault_id
+from harness.core.faults import FaultRecord, Proof
 from harness.core.nemesis_values import values_of
 from harness.core.plan import RunSpec
 from harness.core.units import MILLISECOND, SECOND
+from harness.engine.failovers import with_visited_points
 from harness.hypothesis.faults import kinds_of
+from harness.nemesis.kill import Kill
 from harness.nemesis.link_values import measured_delay, measured_rate, measured_share
 from harness.runs.plan import plugins
 from harness.runs.plan.options import spec_from
@@ -65,8 +69,8 @@ def test_several_values_of_one_nemesis_take_turns_beside_other_faults():
 def test_all_keeps_the_values_of_a_named_fault(named):
     others = ("partition", "pause")
     schedule = schedule_of(f"{named},partition,pause", from_all=others)
-    own = [step.fault.params for step in schedule if step.fault.kind not in others]
-    assert own and all({5000, "*.wal"} & {*params.values()} for params in own)
+    own = [step.fault for step in schedule if step.fault.kind not in others]
+    assert own and all({5000, "*.wal"} & {*fault.params.values(), fault.for_ms} for fault in own)
 
 
 @pytest.mark.parametrize("intensity", ["calm", "normal", "brutal"])
@@ -195,3 +199,40 @@ def test_a_simulated_server_exits_at_a_read_error_and_the_run_repeats(tmp_path):
 def test_a_suite_gives_its_runs_the_time_for_a_long_fault():
     explorer = Explorer(spec_from({"runtime": "sim", "nemesis": "partition:for=50s"}), 25)
     assert explorer.choose(25).combination.spec.time_limit_s > 50
+
+
+OWN = {"for_ms": 114, "is_scripted": False, "who": "the janitor", "steps": 5}
+
+
+class PlugIn(Kill):
+    """Its parameters have names that the harness also uses."""
+
+    @dataclass
+    class Stutter:
+        for_ms: int
+        is_scripted: bool
+
+    injection = Stutter
+    variants = {"often": Kill.variants["one"]}  # noqa: RUF012
+
+    def draw(self, _draft):
+        return dict(OWN)
+
+    def with_values(self, drawn, given):
+        return {**drawn, **given}
+
+
+@pytest.mark.parametrize(("name", "for_ms"), [("kill", 0), ("kill@n1", 0), ("kill:for=3s", 3000)])
+def test_a_plug_in_keeps_its_parameters_and_its_duration(name, for_ms):
+    step = make_schedule(RunSpec(nemeses=(name,)), {"kill": PlugIn()})[0]
+    assert step.duration_ns == (for_ms * MILLISECOND or schedule_of(name)[0].duration_ns)
+    assert (step.fault.params, step.fault.for_ms) == (OWN, for_ms)
+    assert PlugIn().fault(replace(step.fault, is_scripted=True)) == PlugIn.Stutter(114, False)
+
+
+def test_a_replay_does_not_take_a_figure_of_a_plug_in_for_its_parameter():
+    plan = prepare(spec_from({"runtime": "sim", "nemesis": "kill"})).plan
+    plan = replace(plan, schedule=make_schedule(plan.spec, {"kill": PlugIn()}))
+    proof = Proof(True, "", {"steps": 3})
+    record = FaultRecord(plan.schedule[0].id, "kill", 1, 1, 9, "", {}, proof, proof)
+    assert with_visited_points(plan, [record]) == plan

@@ -203,3 +203,21 @@ def test_newer_results_are_refused(make: bool, tmp_path: Path) -> None:
     with pytest.raises(EnvironmentFailure, match=ONE_LINE):
         Results(tmp_path, make=make)
     assert (tmp_path / FILE).read_bytes() == before
+
+
+@pytest.mark.parametrize(
+    ("versions", "fields", "for_ms"),
+    [
+        ({"quorum-harness": "0.4.0"}, {}, 0),
+        ({"quorum-harness": "0.5.0"}, {}, 114),
+        ({}, {}, 114),
+        ({}, {"for_ms": 0}, 0),
+    ],
+)
+def test_a_parameter_is_a_duration_only_in_a_plan_of_0_5_0(versions, fields, for_ms, tmp_path):
+    fault = {"kind": "stutter", "params": {"for_ms": 114}, **fields}
+    step = {"id": "S1", "at_ns": 0, "duration_ns": 114_000_000, "fault": fault}
+    run = run_folder(tmp_path)
+    edit(run / "plan.json", lambda data: data.update(versions=versions, schedule=[step]))
+    loaded = load_run(run).plan.schedule[0].fault
+    assert (loaded.for_ms, loaded.params) == (for_ms, {"for_ms": 114})
