@@ -3,6 +3,7 @@
 import ast
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,9 +12,10 @@ from harness.core.faults import Effect, EffectSpan, FaultRecord, FaultSpec, Proo
 from harness.core.operations import Outcome
 from harness.nemesis.partition import Partition
 from harness.nemesis.shapes import SHAPES, across, between, lay
+from harness.runs.plan.prepare import prepare_again
 from harness.runs.scripted.calls import why_untested
 from harness.runs.shrink.named_faults import named_faults
-from harness.runs.shrink.pytest_file import _options
+from harness.runs.shrink.pytest_file import _options, write_test
 from harness.runs.shrink.statements import Statements, literal
 from harness.store import load_run
 from tests.cli.commands import harness as command
@@ -83,6 +85,17 @@ def test_a_test_leaves_a_secret_in_the_file_and_fails_if_it_tests_nothing(tmp_pa
     assert not why_untested(operations, [idle, *record.faults])
     assert "No fault took effect" in why_untested(operations, [idle])
     assert "No call got an answer" in why_untested((), record.faults)
+
+
+def test_the_text_of_a_server_cannot_break_a_test(tmp_path):
+    options = {"runtime": "sim", "nodes": 1, "time_limit": 1, "rate": 4, "seed": 1}
+    record = load_run(harness.run(nemesis="none", out=tmp_path, **options).folder)
+    sentence = "error in decoding: short record\0\r" * 8
+    record = replace(record, ending=replace(record.ending, sentence=sentence))
+    file = tmp_path / "test_found.py"
+    write_test(file, record, prepare_again(record.plan), Mock(checker="linearizable"))
+    assert "decoding: short" in file.read_text()
+    ast.parse(file.read_bytes())
 
 
 def shrunk(folder: Path, runtime: str, *more: str) -> str:

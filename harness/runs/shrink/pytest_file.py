@@ -80,10 +80,9 @@ def write_test(file: Path, record: RunRecord, run: SystemRun, signature: Signatu
         seeds = "" if plan.simulated else f"seeds={ATTEMPTS}, "
         body = [f'cluster.replay(Path(__file__).with_suffix(".json"), {seeds}**OPTIONS)']
     lines = [
-        *(
-            f"# {line}"
-            for line in wrap(clean(f"harness shrink found: {record.ending.sentence}"), 96)
-        ),
+        # In the first two lines, Python would take a server's "decoding: x" for an encoding.
+        *("# harness shrink found:", "#"),
+        *(f"# {line}" for line in wrap(clean(record.ending.sentence), 96)),
         *("", *imports, "", "OPTIONS = {"),
         *(f"    {literal(name)}: {literal(value)}," for name, value in options.items()),
         *("}", "", "", *head, *(f"    {line}" for line in body), ""),
